@@ -102,7 +102,7 @@ fn what_cannot_be_measured_is_refused_before_a_server_starts() {
     for (arguments, cause) in [
         (
             "run --side kafka-4 --kafka-4-libs none",
-            "none does not exist: run cargo xtask peers kafka-4",
+            "none does not exist: run cargo xtask peers",
         ),
         (
             "run --side floor --client java --kafka-4-libs .",

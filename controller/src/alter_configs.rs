@@ -1,4 +1,4 @@
-//! AlterConfigs and IncrementalAlterConfigs of topics, brokers and client metrics subscriptions.
+//! AlterConfigs and IncrementalAlterConfigs of topics, brokers, groups and client metrics subscriptions.
 //!
 //! The table of broker keys is the caller's: [`BrokerConfigRules`] gives access to it.
 
@@ -11,7 +11,10 @@ use crate::config_source::BrokerConfigSources;
 use crate::decision::ApiError;
 use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
 use crate::record::{MetadataRecord, config_record};
-use crate::{tiered, topic_config};
+use crate::{cordons, elr, group_config, tiered, topic_config};
+
+/// The number of groups with settings, which need not exist and never expire.
+const CONFIGURED_GROUPS_MAX: usize = 10_000;
 
 /// The change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +75,10 @@ pub fn alter_broker(
     let before = image.overrides(ConfigResourceType::Broker, broker);
     let resource = (ConfigResourceType::Broker, broker);
     let (after, records) = apply(&before, resource, changes, |before, name, change| {
-        changed_broker_value(rules, before, name, change)
+        let value = changed_broker_value(rules, before, name, change)?;
+        elr::check_broker_setting(image, broker, name, value.as_deref())?;
+        cordons::check_level(image, name)?;
+        Ok(value)
     })?;
     (rules.check)(&after).map_err(|text| ApiError::new(ErrorCode::InvalidRequest, text))?;
     if image.is_of_zookeeper() {
@@ -96,6 +102,40 @@ pub fn alter_client_metrics(
         listed(now, name, client_metrics::is_list(name), change)
     })?;
     client_metrics::validate(subscription, &after)?;
+    Ok(records)
+}
+
+/// Validates the changes of one group's configuration.
+pub fn alter_group(
+    image: &MetadataImage,
+    sources: &BrokerConfigSources<'_>,
+    group: &str,
+    changes: &[(String, AlterConfigOp)],
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    if group.is_empty() {
+        let text = "Default group resources are not allowed.";
+        return Err(ApiError::new(ErrorCode::InvalidRequest, text));
+    }
+    let before = image.overrides(ConfigResourceType::Group, group);
+    let resource = (ConfigResourceType::Group, group);
+    let (after, records) = apply(&before, resource, changes, |_, name, change| {
+        // A stored key of a later release does not prevent changes, and can be deleted.
+        let value = listed("", name, false, change)?;
+        if value.is_some() && !group_config::is_known(name) {
+            let text = format!("Unknown group config name: {name}");
+            return Err(ApiError::new(ErrorCode::InvalidConfig, text));
+        }
+        Ok(value)
+    })?;
+    group_config::validate(sources, &after)
+        .map_err(|invalid| ApiError::new(ErrorCode::InvalidConfig, invalid.message))?;
+    let configured = image.resources_with_overrides(ConfigResourceType::Group);
+    if before.is_empty() && !after.is_empty() && configured.count() >= CONFIGURED_GROUPS_MAX {
+        let text = format!(
+            "At most {CONFIGURED_GROUPS_MAX} groups can have configs. Delete those of unused groups."
+        );
+        return Err(ApiError::new(ErrorCode::PolicyViolation, text));
+    }
     Ok(records)
 }
 

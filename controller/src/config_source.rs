@@ -31,6 +31,8 @@ pub enum ConfigSource {
     BrokerLogger = 6,
     /// A client metrics subscription.
     ClientMetrics = 7,
+    /// The group's override.
+    Group = 8,
 }
 
 /// A source in which a key or one of its synonyms is set.
@@ -98,7 +100,7 @@ pub fn dynamic_overrides(
 }
 
 impl BrokerConfigSources<'_> {
-    fn by_precedence(&self) -> [(&BTreeMap<String, String>, ConfigSource); 3] {
+    pub(crate) fn by_precedence(&self) -> [(&BTreeMap<String, String>, ConfigSource); 3] {
         [
             (self.dynamic_broker, ConfigSource::DynamicBroker),
             (self.dynamic_default, ConfigSource::DynamicDefaultBroker),
@@ -122,7 +124,12 @@ impl BrokerConfigSources<'_> {
                 }
             }
         }
-        let default = row.key.default.unwrap_or_default();
+        let default = match row.key.name {
+            // Its default depends on the cluster's level, which the broker's default reflects.
+            "message.timestamp.after.max.ms" => (self.default)(row.synonyms[0].name),
+            _ => None,
+        };
+        let default = default.or(row.key.default).unwrap_or_default();
         (default.into(), ConfigSource::Default)
     }
 
@@ -215,7 +222,7 @@ pub fn value_text(value: &ConfigValue) -> Option<String> {
     }
 }
 
-fn entry(
+pub(crate) fn entry(
     key: &ConfigKey,
     value: Option<String>,
     source: ConfigSource,

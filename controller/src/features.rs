@@ -5,27 +5,60 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
-use crate::image::{KRAFT_VERSION, METADATA_VERSION, MetadataImage};
+use crate::image::{
+    ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, MetadataImage, TRANSACTION_VERSION,
+};
 use crate::kraft_control::registration::CONTROLLER_REGISTRATION_LEVEL_MIN;
 use crate::record::feature_record;
-use crate::standalone_bootstrap::{METADATA_VERSION_LEVEL, METADATA_VERSION_LEVEL_MIN};
+use crate::record_codec::ELR_LEVEL_MIN;
+use crate::standalone_bootstrap::{METADATA_VERSION_LEVEL_MAX, METADATA_VERSION_LEVEL_MIN};
 use crate::topics::CommitOrValidate;
 
-/// The features that a 3.9 node supports: name, lowest and highest level.
-pub const SUPPORTED: [(&str, i16, i16); 2] = [
+/// The features that a node supports: name, lowest and highest level.
+pub const SUPPORTED: [(&str, i16, i16); 5] = [
+    (ELR_VERSION, 0, 1),
+    // Consumer groups (KIP-848).
+    (GROUP_VERSION, 0, 1),
     (KRAFT_VERSION, 0, 1),
     (
         METADATA_VERSION,
         METADATA_VERSION_LEVEL_MIN,
-        METADATA_VERSION_LEVEL,
+        METADATA_VERSION_LEVEL_MAX,
     ),
+    // Transactions (KIP-890).
+    (TRANSACTION_VERSION, 0, 2),
 ];
 
 /// The lowest metadata.version that can be set: 3.3-IV0 added the record for it.
 const METADATA_VERSION_SET_MIN: i16 = 4;
 
 /// The levels of metadata.version that changed the format of records, up to the highest known one.
-const METADATA_CHANGES: [i16; 11] = [1, 3, 5, 6, 7, 8, 11, 13, 14, 15, 17];
+const METADATA_CHANGES: [i16; 13] = [1, 3, 5, 6, 7, 8, 11, 13, 14, 15, 17, 23, 30];
+
+/// The first level of Kafka 4 (4.0-IV0). From it on a cluster has that release's defaults and messages.
+pub const KAFKA_4_LEVEL_MIN: i16 = 22;
+
+/// The metadata.version that all other features need: 3.3-IV3, the lowest of Kafka 4.
+const OTHER_FEATURES_LEVEL_MIN: i16 = 7;
+
+/// The features that a node names in its registrations and in ApiVersions: those that it can turn on.
+pub fn claimed() -> impl Iterator<Item = (&'static str, i16, i16)> {
+    SUPPORTED.into_iter().filter(|(.., max)| *max > 0)
+}
+
+/// Why a feature cannot have a level at this level of metadata.version, if it cannot.
+pub fn unmet_dependency(feature: &str, level: i16, metadata_level: i16) -> Option<String> {
+    let needed = match feature {
+        METADATA_VERSION | KRAFT_VERSION => return None,
+        ELR_VERSION => ELR_LEVEL_MIN,
+        _ => OTHER_FEATURES_LEVEL_MIN,
+    };
+    (level > 0 && metadata_level < needed).then(|| {
+        format!(
+            "{feature} could not be set to {level} because it depends on {METADATA_VERSION} level {needed}"
+        )
+    })
+}
 
 /// The highest level of a feature that the node serves; 0 for a feature that it does not know.
 pub fn level_max(feature: &str) -> i16 {
@@ -80,13 +113,23 @@ pub fn update(
     updates: &[FeatureUpdate],
     mode: CommitOrValidate,
 ) -> MetadataRecordsAndResponse<FeatureUpdateResults> {
-    let mut records = Vec::new();
+    // The metadata.version comes first, since the other features and the format of the records depend on it.
+    let last = updates.iter().rfind(|it| it.feature == METADATA_VERSION);
+    let accepted = last.filter(|it| check(image, me, static_voters, it).is_ok());
+    let mut records = Vec::from_iter(accepted.map(|it| feature_record(METADATA_VERSION, it.level)));
+    let metadata_level = accepted
+        .map(|it| it.level)
+        .or(image.feature(METADATA_VERSION));
     let mut messages = ErrorMessageBudget::default();
     let mut outcome: FeatureUpdateResults = updates
         .iter()
         .map(|update| {
-            let result = check(image, me, static_voters, update);
-            if result.is_ok() && update.feature != KRAFT_VERSION {
+            let result = check(image, me, static_voters, update).and_then(|()| {
+                let unmet =
+                    unmet_dependency(&update.feature, update.level, metadata_level.unwrap_or(0));
+                unmet.map_or(Ok(()), |reason| Err(invalid_update(update, &reason)))
+            });
+            if result.is_ok() && ![KRAFT_VERSION, METADATA_VERSION].contains(&&*update.feature) {
                 records.push(feature_record(&update.feature, update.level));
             }
             (update.feature.clone(), messages.admit(result))
@@ -96,6 +139,26 @@ pub fn update(
     MetadataRecordsAndResponse::in_mode(mode, records, outcome)
 }
 
+/// Refuses all updates of a decision if one of them is refused, as version 2 of the request asks.
+pub fn all_or_none(
+    decision: MetadataRecordsAndResponse<FeatureUpdateResults>,
+) -> Result<MetadataRecordsAndResponse<FeatureUpdateResults>, ApiError> {
+    let Some(first) = decision.outcome.iter().find_map(|it| it.1.as_ref().err()) else {
+        return Ok(decision);
+    };
+    let text = format!(
+        "The update failed for all features since the following feature had an error: {}",
+        first.message.as_deref().unwrap_or_default()
+    );
+    Err(ApiError::new(first.code, text))
+}
+
+fn invalid_update(update: &FeatureUpdate, reason: &str) -> ApiError {
+    let FeatureUpdate { feature, level, .. } = update;
+    let text = format!("Invalid update version {level} for feature {feature}. {reason}");
+    ApiError::new(ErrorCode::InvalidUpdateVersion, text)
+}
+
 fn check(
     image: &MetadataImage,
     me: BrokerId,
@@ -103,10 +166,7 @@ fn check(
     update: &FeatureUpdate,
 ) -> Result<(), ApiError> {
     let (feature, level, upgrade_type) = (&update.feature, update.level, update.upgrade_type);
-    let reject = |reason: String| {
-        let text = format!("Invalid update version {level} for feature {feature}. {reason}");
-        Err(ApiError::new(ErrorCode::InvalidUpdateVersion, text))
-    };
+    let reject = |reason: String| Err(invalid_update(update, &reason));
     if upgrade_type == FeatureUpgradeType::Unknown {
         return reject("The controller does not support the given upgrade type.".into());
     }
@@ -151,9 +211,13 @@ fn check(
     }
     match feature.as_str() {
         METADATA_VERSION => check_metadata_version(image, now, update),
-        KRAFT_VERSION if level != now => reject(format!(
-            "The quorum has level {now}, which is chosen when its storage is formatted."
-        )),
+        KRAFT_VERSION if level < now => {
+            reject("Can't downgrade the version of this feature.".into())
+        }
+        // The quorum's leader decides the rest.
+        KRAFT_VERSION if level > now && static_voters.is_empty() => reject(
+            "A standalone node has no quorum that could become dynamic: see docs/quorum.md.".into(),
+        ),
         _ => Ok(()),
     }
 }
@@ -192,7 +256,12 @@ fn check_metadata_version(
 ) -> Result<(), ApiError> {
     let level = update.level;
     let reject = |reason: &str| {
-        let text = format!("Invalid metadata.version {level}. {reason}");
+        let text = match now >= KAFKA_4_LEVEL_MIN && level < now {
+            true => {
+                format!("Unsupported metadata.version downgrade from {now} to {level}. {reason}")
+            }
+            false => format!("Invalid metadata.version {level}. {reason}"),
+        };
         Err(ApiError::new(ErrorCode::InvalidUpdateVersion, text))
     };
     const PRE_MIGRATION: i8 = 1;
@@ -261,9 +330,9 @@ mod tests {
             ),
             (20, Upgrade, "without setting the upgrade type"),
             (
-                22,
+                31,
                 Upgrade,
-                "Local controller 1 only supports versions 1-21",
+                "Local controller 1 only supports versions 1-30",
             ),
             (3, SafeDowngrade, "less than 3.3-IV0"),
             (-1, Upgrade, "cannot be less than 0"),
@@ -280,6 +349,36 @@ mod tests {
                 .contains("newer")
         );
         assert!(request_level(&image, 21, Upgrade).is_ok());
+        for (now, lowest) in [(22, 17), (29, 23), (30, 30)] {
+            let records = request_level(&image, now, Upgrade).unwrap();
+            apply(&mut image, &records);
+            assert!(request_level(&image, lowest, SafeDowngrade).is_ok());
+            let rejected = request_level(&image, lowest - 1, UnsafeDowngrade).unwrap_err();
+            assert!(rejected.contains(&format!("downgrade from {now} to")));
+        }
+    }
+
+    #[test]
+    fn eligible_replicas_depend_on_level_23() {
+        assert!(unmet_dependency(ELR_VERSION, 1, 22).is_some());
+        assert_eq!(unmet_dependency(ELR_VERSION, 1, 23), None);
+        assert_eq!(unmet_dependency(ELR_VERSION, 0, 22), None);
+        assert_eq!(unmet_dependency(TRANSACTION_VERSION, 2, 7), None);
+    }
+
+    #[test]
+    fn one_refused_update_refuses_all_only_on_request() {
+        let mut image = MetadataImage::new("c");
+        apply(&mut image, &[feature_record(METADATA_VERSION, 21)]);
+        let updates = [("x", 1), (METADATA_VERSION, 30)].map(|(name, level)| FeatureUpdate {
+            feature: name.to_owned(),
+            level,
+            upgrade_type: FeatureUpgradeType::Upgrade,
+        });
+        let decision = update(&image, BrokerId(1), &[], &updates, CommitOrValidate::Commit);
+        assert_eq!(decision.records, [feature_record(METADATA_VERSION, 30)]);
+        let message = all_or_none(decision).err().unwrap().message.unwrap();
+        assert!(message.ends_with("Local controller 1 does not support this feature."));
     }
 
     #[test]
@@ -364,7 +463,7 @@ mod tests {
             image.apply(&feature_record(METADATA_VERSION, now)).unwrap();
             let upgrade = FeatureUpdate {
                 feature: METADATA_VERSION.to_owned(),
-                level: METADATA_VERSION_LEVEL,
+                level: METADATA_VERSION_LEVEL_MAX,
                 upgrade_type: FeatureUpgradeType::Upgrade,
             };
             let voters: Vec<_> = voters.iter().copied().map(BrokerId).collect();
@@ -383,7 +482,7 @@ mod tests {
     #[test]
     fn unknown_features_are_refused() {
         let update_one = FeatureUpdate {
-            feature: "group.version".to_owned(),
+            feature: "share.version".to_owned(),
             level: 1,
             upgrade_type: FeatureUpgradeType::Upgrade,
         };

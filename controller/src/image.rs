@@ -72,6 +72,12 @@ pub const METADATA_VERSION: &str = "metadata.version";
 /// The feature of the quorum's protocol. Its level is in control records, never in metadata records
 /// (KAFKA-18979).
 pub const KRAFT_VERSION: &str = "kraft.version";
+/// The feature of eligible leader replicas (KIP-966).
+pub const ELR_VERSION: &str = "eligible.leader.replicas.version";
+/// The feature of consumer groups (KIP-848).
+pub const GROUP_VERSION: &str = "group.version";
+/// The feature of the transactions' records and protocol (KIP-890).
+pub const TRANSACTION_VERSION: &str = "transaction.version";
 
 /// A snapshot of the cluster's metadata.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -119,9 +125,19 @@ impl MetadataImage {
         self.features.get(name).copied()
     }
 
+    /// Whether eligible replicas are kept in Kafka's own fields, and an ISR can be empty (KIP-966).
+    pub fn has_elr(&self) -> bool {
+        self.feature(ELR_VERSION).is_some()
+    }
+
     /// Whether this is the image of a cluster with ZooKeeper: every metadata log has a version.
     pub(crate) fn is_of_zookeeper(&self) -> bool {
         self.feature(METADATA_VERSION).is_none()
+    }
+
+    /// Whether settings have the defaults of Kafka 4. Kafka's follow its release, which the level implies.
+    pub fn has_defaults_of_kafka_4(&self) -> bool {
+        self.feature(METADATA_VERSION) >= Some(crate::features::KAFKA_4_LEVEL_MIN)
     }
 
     /// All finalized features with their levels, sorted by name.

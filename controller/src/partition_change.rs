@@ -5,11 +5,13 @@
 //! [`crate::unregister_broker`] and [`crate::kraft_control`]. Invariants: a leader is active and, unless
 //! elected uncleanly, in sync; a record contains only fields that change.
 
+pub(crate) mod candidate_lists;
 pub(crate) mod candidates_in_image;
 
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
-use self::candidates_in_image::{log_state, min_insync_replicas, replica, reports_log_ends};
+use self::candidate_lists::CandidateLists;
+use self::candidates_in_image::{log_state, min_insync_replicas, replica};
 use crate::image::{
     ConfigResourceType, DIRECTORY_UNASSIGNED, LeaderRecoveryState, METADATA_VERSION, MetadataImage,
     PartitionImage,
@@ -42,6 +44,7 @@ pub struct TopicIdPartition {
 pub(crate) struct TargetReplicasLeaderAndIsr {
     /// All replicas, the preferred leader first.
     pub replicas: Vec<BrokerId>,
+    /// The last one stays here, also where the record has an empty ISR: see [`PartitionImage::last_isr`].
     pub isr: Vec<BrokerId>,
     /// Replicas to remove once the others are in sync.
     pub removing: Vec<BrokerId>,
@@ -57,14 +60,15 @@ pub(crate) struct TargetReplicasLeaderAndIsr {
 
 impl TargetReplicasLeaderAndIsr {
     pub fn unchanged(partition: &PartitionImage) -> TargetReplicasLeaderAndIsr {
+        let replicas = partition.replicas.iter().copied();
         TargetReplicasLeaderAndIsr {
             replicas: partition.replicas.clone(),
-            isr: partition.isr.clone(),
+            isr: partition.last_isr().to_vec(),
             removing: partition.removing.clone(),
             adding: partition.adding.clone(),
             leader: partition.leader,
             recovery: partition.recovery,
-            unclean: partition.unclean.clone(),
+            unclean: replicas.filter(|id| partition.is_unclean(*id)).collect(),
             gives_up_records: false,
         }
     }
@@ -90,11 +94,13 @@ impl TargetReplicasLeaderAndIsr {
             adding: &self.adding,
             removing: &self.removing,
             // One that leaves the ISR in this change becomes eligible.
-            eligible: &[&now.eligible_leaders[..], &now.isr].concat(),
+            eligible: &Vec::from_iter(now.eligible().chain(now.last_isr().iter().copied())),
             min_insync_replicas: min_insync_replicas(
                 image,
                 topic,
-                now.leader.as_ref().map_or(&now.isr, std::slice::from_ref),
+                now.leader
+                    .as_ref()
+                    .map_or(now.last_isr(), std::slice::from_ref),
             ),
         };
         if is_complete(&replicas, &self.isr, awaited) {
@@ -145,7 +151,7 @@ impl TargetReplicasLeaderAndIsr {
     ) {
         self.elect(image, now);
         let compares = |id: &BrokerId| image.broker(*id).is_some_and(|it| it.compares_logs);
-        let is_reverted = self.isr.is_empty();
+        let is_reverted = self.isr.is_empty() && !now.last_isr().is_empty();
         let can_compare =
             self.replicas.len() > 1 && !is_reverted && self.replicas.iter().any(compares);
         if self.leader.is_none()
@@ -176,7 +182,7 @@ impl TargetReplicasLeaderAndIsr {
             report: report(&it),
             ..it
         }));
-        let setting = min_insync_replicas(image, topic, &now.isr);
+        let setting = min_insync_replicas(image, topic, now.last_isr());
         let elected = compare_logs::elect(&replicas, min_insync(setting, &self.replicas), loss)?;
         if !elected.is_clean {
             (self.recovery, self.gives_up_records) = (LeaderRecoveryState::Recovering, true);
@@ -187,20 +193,26 @@ impl TargetReplicasLeaderAndIsr {
 
     /// The record of the change; `None` if nothing changes.
     pub fn record(
-        mut self,
+        self,
         image: &MetadataImage,
         topic_id: Uuid,
         index: PartitionIndex,
         now: &PartitionImage,
     ) -> Option<MetadataRecord> {
         let before = Self::unchanged(now);
-        if self == before && now.eligible_leaders.is_empty() {
+        if self == before && !now.is_degraded() {
             return None;
         }
-        let eligible = self.eligible(image, topic_id, now);
-        self.unclean
-            .retain(|id| eligible.contains(id) || (self.leader.is_none() && self.isr.contains(id)));
-        if self == before && eligible == now.eligible_leaders {
+        let (lists, stored) = (
+            CandidateLists::after(&self, image, topic_id, now),
+            CandidateLists::of(now),
+        );
+        let has_same_replicas = (&self.replicas, &self.removing, &self.adding)
+            == (&now.replicas, &now.removing, &now.adding);
+        if lists == stored
+            && has_same_replicas
+            && (self.leader, self.recovery) == (now.leader, now.recovery)
+        {
             return None;
         }
         assert_valid(Some(&before), &self, &self.replicas);
@@ -215,26 +227,14 @@ impl TargetReplicasLeaderAndIsr {
             || (shrinks && level < SHRINK_KEEPS_EPOCH_LEVEL_MIN);
         let directories = Some(self.directories(image, now))
             .filter(|it| self.replicas != now.replicas || *it != now.directories);
-        let lists = [
-            &eligible,
-            &self.unclean,
-            &now.eligible_leaders,
-            &now.unclean,
-        ];
         let mut record = PartitionChangeRecord {
             partition_id: index.0,
             topic_id,
-            isr: changed(&self.isr, &now.isr),
             replicas: changed(&self.replicas, &now.replicas),
             removing_replicas: changed(&self.removing, &now.removing),
             adding_replicas: changed(&self.adding, &now.adding),
             directories,
-            chiplog_eligible: lists
-                .iter()
-                .any(|it| !it.is_empty())
-                .then(|| raw_ids(&eligible)),
-            chiplog_unclean: raw_ids(&self.unclean),
-            ..PartitionChangeRecord::default()
+            ..lists.changes_from(&stored)
         };
         if raises_epoch {
             record.leader = self.leader.map_or(-1, |leader| leader.0);
@@ -243,40 +243,6 @@ impl TargetReplicasLeaderAndIsr {
             record.leader_recovery_state = self.recovery as i8;
         }
         Some(MetadataRecord::PartitionChange(record))
-    }
-
-    /// The eligible replicas after the change. Nothing is committed without a leader, or with too small an ISR.
-    fn eligible(
-        &self,
-        image: &MetadataImage,
-        topic_id: Uuid,
-        now: &PartitionImage,
-    ) -> Vec<BrokerId> {
-        let may_have_any = !self.gives_up_records && self.isr.len() < self.replicas.len();
-        let Some(topic) = image.topic_by_id(topic_id).filter(|_| may_have_any) else {
-            return Vec::new();
-        };
-        let can_commit = |isr: &[BrokerId], replicas| {
-            isr.len() >= min_insync(min_insync_replicas(image, &topic.name, isr), replicas)
-        };
-        if self.leader.is_some() && can_commit(&self.isr, &self.replicas) {
-            return Vec::new();
-        }
-        let was_lowered = now.leader.is_some() && can_commit(&now.isr, &now.replicas);
-        let is_eligible = |id: &BrokerId| {
-            let was_candidate =
-                now.isr.contains(id) || (now.eligible_leaders.contains(id) && !was_lowered);
-            // Until the election, a lost log counts as one of those that have answered.
-            let is_lost = matches!(
-                log_state(image, now, *id),
-                LogState::Incomplete | LogState::Missing
-            );
-            was_candidate
-                && !self.isr.contains(id)
-                && reports_log_ends(image, *id)
-                && (self.leader.is_none() || !is_lost)
-        };
-        self.replicas.iter().copied().filter(is_eligible).collect()
     }
 
     /// The directories of all replicas. New replicas get their broker's default, and an incomplete or missing log that is elected

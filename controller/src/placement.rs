@@ -44,16 +44,23 @@ pub fn place(
             "Invalid replication factor {replication_factor}: the replication factor must be positive."
         ));
     }
-    let brokers = by_turns(image.brokers().map(|it| ReplicaPlacementBroker::of(it)));
-    if image.brokers().all(|broker| broker.fenced) {
-        return Err("All brokers are currently fenced.".into());
+    let usable = || image.brokers().filter(|it| !it.is_cordoned());
+    let brokers = by_turns(usable().map(|it| ReplicaPlacementBroker::of(it)));
+    let or_cordoned = |text| match brokers.len() < image.brokers().len() {
+        true => text,
+        false => "",
+    };
+    if usable().all(|broker| broker.fenced) {
+        let cordoned = or_cordoned(", or have all their log directories cordoned");
+        return Err(format!("All brokers are currently fenced{cordoned}."));
     }
     let count = usize::try_from(replication_factor).expect("positive");
     if count > brokers.len() {
         return Err(format!(
             "The target replication factor of {replication_factor} cannot be reached because only \
-             {} broker(s) are registered.",
-            brokers.len()
+             {} broker(s) are registered{}.",
+            brokers.len(),
+            or_cordoned(" or some brokers have all their log directories cordoned")
         ));
     }
     let is_active = |at: &usize| image.is_active(brokers[*at].id);

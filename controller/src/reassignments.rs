@@ -4,6 +4,7 @@
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
 
+use crate::cordons::check_not_cordoned;
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::{MetadataImage, PartitionImage};
 use crate::partition_change::TargetReplicasLeaderAndIsr;
@@ -16,10 +17,28 @@ pub type ReassignmentTarget = (i32, Option<Vec<BrokerId>>);
 /// One result for each requested partition.
 pub type ReassignmentResults = Vec<(String, Vec<(i32, Result<(), ApiError>)>)>;
 
-/// Decides on all partitions of a request. An `Err` is the error of the whole request.
+/// Whether a reassignment may give a partition another number of replicas (KIP-860).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplicationFactorChange {
+    /// Any number is accepted.
+    Allowed,
+    /// The number stays; during a reassignment, that of its target.
+    Forbidden,
+}
+
+/// Like [`reassign_with`], for any number of replicas.
 pub fn reassign(
     image: &MetadataImage,
     topics: &[(String, Vec<ReassignmentTarget>)],
+) -> Result<MetadataRecordsAndResponse<ReassignmentResults>, ApiError> {
+    reassign_with(image, topics, ReplicationFactorChange::Allowed)
+}
+
+/// Decides on all partitions of a request. An `Err` is the error of the whole request.
+pub fn reassign_with(
+    image: &MetadataImage,
+    topics: &[(String, Vec<ReassignmentTarget>)],
+    factor: ReplicationFactorChange,
 ) -> Result<MetadataRecordsAndResponse<ReassignmentResults>, ApiError> {
     // A request may name a partition twice, so each change is decided on the result of those before.
     let (mut image, mut records) = (image.clone(), Vec::new());
@@ -27,7 +46,7 @@ pub fn reassign(
     let mut messages = ErrorMessageBudget::default();
     for (name, requests) in topics {
         let results = requests.iter().map(|(index, replicas)| {
-            let result = reassign_one(&image, name, *index, replicas.as_deref());
+            let result = reassign_one(&image, name, *index, replicas.as_deref(), factor);
             if let Ok(Some(record)) = &result {
                 image.apply(record).expect("the partition exists");
             }
@@ -46,6 +65,7 @@ fn reassign_one(
     name: &str,
     index: i32,
     replicas: Option<&[BrokerId]>,
+    factor: ReplicationFactorChange,
 ) -> Result<Option<MetadataRecord>, ApiError> {
     let unknown = |text: String| ApiError::new(ErrorCode::UnknownTopicOrPartition, text);
     let topic = image
@@ -57,6 +77,16 @@ fn reassign_one(
     let mut target = match replicas {
         Some(replicas) => {
             check_assignment(image, replicas, None)?;
+            let kept = now.replicas.iter().filter(|id| !now.removing.contains(id));
+            let (before, after) = (kept.count(), replicas.len());
+            if factor == ReplicationFactorChange::Forbidden && before != after {
+                let text = format!("The replication factor is changed from {before} to {after}");
+                return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, text));
+            }
+            check_not_cordoned(
+                image,
+                replicas.iter().filter(|id| !now.replicas.contains(id)),
+            )?;
             changed(now, replicas)
         }
         None => reverted(image, now, name, index)?,
@@ -77,7 +107,8 @@ fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetReplicasLeaderA
         rest
     };
     let original = without(&now.replicas, &now.adding);
-    let not_caught_up = without(&without(&now.adding, &now.isr), &now.eligible_leaders);
+    let mut not_caught_up = now.adding.clone();
+    not_caught_up.retain(|id| !now.is_candidate(*id));
     let removing = without(&without(&now.replicas, &not_caught_up), replicas);
     let replicas = [replicas, &removing].concat();
     let adding = without(&replicas, &original);
@@ -107,12 +138,10 @@ fn reverted(
     if target.isr.is_empty() {
         target.elect_as_configured(image, now, name, false);
     } else {
-        let is_candidate =
-            |id: &BrokerId| now.isr.contains(id) || now.eligible_leaders.contains(id);
         kept.clone_from(&now.adding);
-        kept.retain(|id| now.replicas.contains(id) && is_candidate(id));
+        kept.retain(|id| now.replicas.contains(id) && now.is_candidate(*id));
         target.replicas.extend(&kept);
-        target.isr.clone_from(&now.isr);
+        target.isr = now.last_isr().to_vec();
         target
             .isr
             .retain(|id| !now.adding.contains(id) || kept.contains(id));
@@ -291,5 +320,20 @@ mod tests {
             rejection.message.unwrap(),
             "Unable to find a topic named u."
         );
+    }
+
+    #[test]
+    fn the_number_of_replicas_is_that_of_the_target_in_progress() {
+        let mut image = image(&[0], &[0]);
+        let mut request = |replicas: &[i32]| {
+            let topics = [("t".to_owned(), vec![(0, Some(ids(replicas)))])];
+            let decision =
+                reassign_with(&image, &topics, ReplicationFactorChange::Forbidden).unwrap();
+            apply(&mut image, &decision.records);
+            decision.outcome[0].1[0].1.clone().map_err(|it| it.code)
+        };
+        assert_eq!(request(&[1]), Ok(()));
+        assert_eq!(request(&[0, 1]), Err(ErrorCode::InvalidReplicationFactor));
+        assert_eq!(request(&[2]), Ok(()));
     }
 }

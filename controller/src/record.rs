@@ -4,7 +4,7 @@ use protocol::ids::{BrokerId, Uuid};
 use protocol::records::any::AnyMetadataRecord;
 pub use protocol::records::metadata::{
     AbortTransactionRecord, AccessControlEntryRecord, BeginTransactionRecord, BrokerEndpoint,
-    BrokerFeature, BrokerRegistrationChangeRecord, ClientQuotaRecord, ConfigRecord,
+    BrokerFeature, BrokerRegistrationChangeRecord, ClearElrRecord, ClientQuotaRecord, ConfigRecord,
     ControllerEndpoint, ControllerFeature, DelegationTokenRecord, EndTransactionRecord, EntityData,
     FeatureLevelRecord, FenceBrokerRecord, NoOpRecord, PartitionChangeRecord, PartitionRecord,
     ProducerIdsRecord, RegisterBrokerRecord, RegisterControllerRecord,

@@ -2,7 +2,7 @@
 
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
-use crate::features::SUPPORTED;
+use crate::features;
 use crate::image::{AdvertisedEndpoint, MetadataImage};
 use crate::partition_rules::leader_election::{ElectionCandidates, ElectionStrategy, choose};
 use crate::record::{
@@ -10,8 +10,11 @@ use crate::record::{
     RegisterBrokerRecord,
 };
 
-/// The metadata.version in whose format records are written: 3.9-IV0.
-pub const METADATA_VERSION_LEVEL: i16 = 21;
+/// The metadata.version of a new cluster for which none was chosen: 3.9-IV0.
+pub const METADATA_VERSION_LEVEL_DEFAULT: i16 = 21;
+
+/// The highest metadata.version that a node supports: 4.3-IV0.
+pub const METADATA_VERSION_LEVEL_MAX: i16 = 30;
 
 /// The lowest metadata.version that a 3.9 node supports: 3.0-IV1.
 pub const METADATA_VERSION_LEVEL_MIN: i16 = 1;
@@ -36,7 +39,7 @@ pub struct StandaloneBrokerRegistration {
 /// The registration of a starting node, which is fenced until it is ready.
 pub fn register(registration: &StandaloneBrokerRegistration) -> MetadataRecord {
     let endpoints = registration.endpoints.iter().map(|it| it.record());
-    let features = SUPPORTED.map(|(name, min, max)| BrokerFeature {
+    let features = features::claimed().map(|(name, min, max)| BrokerFeature {
         name: name.into(),
         min_supported_version: min,
         max_supported_version: max,
@@ -47,13 +50,14 @@ pub fn register(registration: &StandaloneBrokerRegistration) -> MetadataRecord {
         incarnation_id: registration.incarnation,
         broker_epoch: registration.epoch.0,
         end_points: endpoints.collect(),
-        features: features.into(),
+        features: features.collect(),
         rack: registration.rack.clone().map(Into::into),
         fenced: true,
         in_controlled_shutdown: false,
         log_dirs: registration.log_dirs.clone(),
         chiplog_min_insync_replicas: 0,
         chiplog_compares_logs: false,
+        ..Default::default()
     })
 }
 
@@ -81,28 +85,37 @@ pub fn advance(id: BrokerId, epoch: BrokerEpoch, stage: RegisteredBrokerState) -
         fenced,
         in_controlled_shutdown,
         log_dirs: Vec::new(),
+        ..Default::default()
     })
 }
 
-/// Makes an active node the leader of all partitions that have none and have the node in their ISR,
-/// as Kafka's controllers do when a broker is unfenced.
+/// Makes an active node the leader of all partitions that have none and had the node in their last ISR,
+/// as Kafka's controllers do when a broker is unfenced. Kafka 4 leaves every ISR empty when it stops.
 pub fn elect(image: &MetadataImage, id: BrokerId) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
     for topic in image.topics() {
         for (index, partition) in &topic.partitions {
+            let isr = match partition.last_isr() {
+                [] => &partition.elr,
+                isr => isr,
+            };
             let among = ElectionCandidates {
                 replicas: &partition.replicas,
                 removing: &partition.removing,
-                isr: &partition.isr,
+                isr,
                 online: &[id],
                 shutting_down: &[],
             };
             let election = ElectionStrategy::Offline { unclean: false };
             if partition.leader.is_none() && choose(election, among).is_some() {
+                let cleared = |list: &[BrokerId]| (!list.is_empty()).then(Vec::new);
                 records.push(MetadataRecord::PartitionChange(PartitionChangeRecord {
                     partition_id: index.0,
                     topic_id: topic.id,
                     leader: id.0,
+                    isr: partition.isr.is_empty().then(|| vec![id.0]),
+                    eligible_leader_replicas: cleared(&partition.elr),
+                    last_known_elr: cleared(&partition.last_eligible_leaders),
                     ..Default::default()
                 }));
             }

@@ -9,7 +9,8 @@ use crate::config_source::BrokerConfigSources;
 use crate::image::{AdvertisedEndpoint, ConfigOverrides, METADATA_VERSION, MetadataImage};
 use crate::record::{FeatureLevelRecord, MetadataRecord};
 use crate::standalone_bootstrap::{
-    METADATA_VERSION_LEVEL, RegisteredBrokerState, StandaloneBrokerRegistration, advance, register,
+    METADATA_VERSION_LEVEL_DEFAULT, RegisteredBrokerState, StandaloneBrokerRegistration, advance,
+    register,
 };
 use crate::topics::create::{NewTopic, NewTopicDefaults};
 
@@ -19,7 +20,7 @@ pub fn image_with(brokers: i32) -> MetadataImage {
     let mut image = member_image(&racks.collect::<Vec<_>>());
     let version = FeatureLevelRecord {
         name: METADATA_VERSION.into(),
-        feature_level: METADATA_VERSION_LEVEL,
+        feature_level: METADATA_VERSION_LEVEL_DEFAULT,
     };
     apply(&mut image, &[MetadataRecord::FeatureLevel(version)]);
     image

@@ -93,6 +93,9 @@ use ConfigType::{Boolean, Double, Int, List, Long, String as Text};
 use ConfigUnitConversion::{Hours, Milliseconds, Minutes};
 use ConfigValidator::{Any, AtLeast, Between, BetweenOr, ListOf, OneOf, ThrottledReplicas};
 
+/// Kafka 4 does not start with a smaller `segment.bytes`.
+pub const KAFKA_4_SEGMENT_BYTES_MIN: i64 = 1 << 20;
+
 const FOREVER_MS: &str = "9223372036854775807";
 const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
 
@@ -100,7 +103,7 @@ const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "prod
 #[rustfmt::skip]
 pub const TOPIC_KEYS: &[TopicConfigKey] = &[
     row("cleanup.policy", List, "delete", ListOf(&["compact", "delete"]), &[same("log.cleanup.policy")],
-        "What happens to old segments: `delete` deletes them by age and size, `compact` keeps the newest record of each key. Both may be given."),
+        "What happens to old segments: `delete` deletes them by age and size, `compact` keeps the newest record of each key. Both may be given, or none to keep everything."),
     row("compression.gzip.level", Int, "-1", BetweenOr(1, 9, -1), &[same("compression.gzip.level")],
         "The gzip level, where compression.type is gzip; -1 is the library's default."),
     row("compression.lz4.level", Int, "9", Between(1.0, 17.0), &[same("compression.lz4.level")],
@@ -136,7 +139,7 @@ pub const TOPIC_KEYS: &[TopicConfigKey] = &[
     row("message.format.version", Text, "3.0-IV1", ConfigValidator::MetadataVersion, &[same("log.message.format.version")],
         "Accepted without effect: batches are stored in format v2. Kept so that existing files still load."),
     row("message.timestamp.after.max.ms", Long, FOREVER_MS, AtLeast(0), &[same("log.message.timestamp.after.max.ms")],
-        "Time by which a record's timestamp may be ahead of the node's clock, with CreateTime."),
+        "Time by which a record's timestamp may be ahead of the node's clock, with CreateTime. From metadata.version 4.0 on the default is one hour."),
     row("message.timestamp.before.max.ms", Long, FOREVER_MS, AtLeast(0), &[same("log.message.timestamp.before.max.ms")],
         "Time by which a record's timestamp may be behind the node's clock, with CreateTime."),
     row("message.timestamp.difference.max.ms", Long, FOREVER_MS, AtLeast(0), &[same("log.message.timestamp.difference.max.ms")],

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
 
+use crate::cordons::check_not_cordoned;
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
 use crate::partition_change::TargetReplicasLeaderAndIsr;
@@ -112,6 +113,7 @@ fn isr_of_assigned(
     replication_factor: Option<usize>,
 ) -> Result<Vec<BrokerId>, ApiError> {
     check_assignment(image, replicas, replication_factor)?;
+    check_not_cordoned(image, replicas)?;
     let isr = active(image, replicas);
     if isr.is_empty() {
         let text = format!(

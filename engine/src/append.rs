@@ -49,6 +49,9 @@ pub enum AppendOrigin {
     /// A group or transaction coordinator on this broker: control records are allowed, sequence
     /// numbers are not checked.
     Coordinator,
+    /// As `Coordinator`, for the marker of a transaction of version 2, which has the next epoch. With the epoch of an
+    /// open transaction it is a late copy from the previous one (KIP-890).
+    NextEpochMarker,
     /// As `Coordinator`, for records that belong to a producer's transaction: that transaction must
     /// be open here, or the guard valid.
     GuardedCoordinator(Option<VerificationGuard>),
@@ -62,7 +65,10 @@ pub enum AppendOrigin {
 impl AppendOrigin {
     /// Whether a coordinator of this broker wrote them.
     pub(crate) fn is_coordinator(self) -> bool {
-        matches!(self, Self::Coordinator | Self::GuardedCoordinator(_))
+        matches!(
+            self,
+            Self::Coordinator | Self::NextEpochMarker | Self::GuardedCoordinator(_)
+        )
     }
 
     /// Whether a client wrote them.
@@ -178,8 +184,8 @@ pub enum AppendError {
         /// The last sequence in the log, -1 if none.
         last: i32,
     },
-    /// A producer whose epoch was replaced by a newer one.
-    #[error("epoch {found} of producer {producer} is older than {current}")]
+    /// A producer whose epoch was replaced by a newer one, or a late marker with the epoch of the open transaction.
+    #[error("epoch {found} of producer {producer} is {} {current}", if found < current { "older than" } else { "not newer than" })]
     InvalidProducerEpoch {
         /// The producer's id.
         producer: ProducerId,

@@ -69,7 +69,7 @@ pub use move_log::future_log::{
 };
 pub use open::error::LogOpenError;
 pub use producers::describe::ActiveProducer;
-pub use producers::verification::VerificationGuard;
+pub use producers::verification::{BatchToVerify, VerificationGuard};
 pub use read::log_slice::LogSlice;
 pub use read::offset_lookup::{ListOffsetsQuery, ReadyOrPendingOffsetLookup, TimestampAndOffset};
 pub use read::segment_offsets::SegmentListView;

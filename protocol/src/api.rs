@@ -1,8 +1,7 @@
 //! The table of APIs and their versions, which ApiVersions, decoding, dispatch and the golden tests
 //! use.
 //!
-//! The version ranges are those of a Kafka 3.9 broker with ZooKeeper, if such a broker serves the
-//! API: see [`ApiSpec::on_zookeeper_broker`].
+//! An API has the versions of Kafka 3.9 and those of Kafka 4.3.
 
 mod table;
 
@@ -22,9 +21,9 @@ pub struct ApiSpec {
     pub version_max: i16,
     /// The first flexible version (KIP-482); `i16::MAX` if there is none.
     pub flexible_from: i16,
-    /// Whether a broker with ZooKeeper serves the API. Otherwise only KRaft brokers or controllers
-    /// do.
-    pub on_zookeeper_broker: bool,
+    /// The highest version of a broker with ZooKeeper, as in Kafka 3.9. `None` if only KRaft brokers or controllers
+    /// serve the API.
+    pub version_max_with_zookeeper: Option<i16>,
 }
 
 impl ApiSpec {

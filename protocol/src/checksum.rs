@@ -26,6 +26,12 @@ pub fn crc32(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iso_hdlc(bytes)
 }
 
+/// XXH3 with 64 bits, by which consumer groups notice changes of their topics.
+#[must_use]
+pub fn xxh3(bytes: &[u8]) -> u64 {
+    twox_hash::XxHash3_64::oneshot(bytes)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

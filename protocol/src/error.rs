@@ -176,6 +176,7 @@ error_codes! {
     InvalidVoterKey = 125, "INVALID_VOTER_KEY", "the voter's key is not the receiver's";
     DuplicateVoter = 126, "DUPLICATE_VOTER", "the voter is in the set already";
     VoterNotFound = 127, "VOTER_NOT_FOUND", "the voter is not in the set";
+    InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION", "the regular expression is not valid";
 }
 
 impl ErrorCode {
@@ -256,8 +257,8 @@ mod tests {
             assert_eq!(error.code(), code);
             assert_eq!(ErrorCode::from_code(code), Some(error));
         }
-        assert_eq!(ErrorCode::ALL.len(), 129);
-        assert_eq!(ErrorCode::from_code(128), None);
+        assert_eq!(ErrorCode::ALL.len(), 130);
+        assert_eq!(ErrorCode::from_code(129), None);
         assert_eq!(
             ErrorCode::NotLeaderOrFollower.name(),
             "NOT_LEADER_OR_FOLLOWER"

@@ -14,7 +14,7 @@ pub struct MetadataVersion {
 
 /// The releases in their order, each with its number of steps (`-IV0` and so on); 0 for releases before there
 /// were any.
-const RELEASES: [(&str, u8); 29] = [
+const RELEASES: [(&str, u8); 33] = [
     ("0.8.0", 0),
     ("0.8.1", 0),
     ("0.8.2", 0),
@@ -44,12 +44,27 @@ const RELEASES: [(&str, u8); 29] = [
     ("3.7", 5),
     ("3.8", 1),
     ("3.9", 1),
+    ("4.0", 4),
+    ("4.1", 2),
+    ("4.2", 2),
+    ("4.3", 1),
 ];
 
 impl MetadataVersion {
+    /// 3.9-IV0, the last version that a cluster with ZooKeeper can have.
+    pub const LAST_WITH_ZOOKEEPER: Self = Self {
+        release: 28,
+        step: 0,
+    };
+
+    /// Parses a value of the settings that Kafka 4 has removed, such as `inter.broker.protocol.version`.
+    pub fn parse(text: &str) -> Option<Self> {
+        Self::parse_any(text).filter(|it| *it <= Self::LAST_WITH_ZOOKEEPER)
+    }
+
     /// Parses a version as Kafka does. A release alone is its last step, and patch levels are ignored: `3.5`
     /// and `3.5.1` are `3.5-IV2`.
-    pub fn parse(text: &str) -> Option<Self> {
+    pub fn parse_any(text: &str) -> Option<Self> {
         let parts = if text.starts_with("0.") { 3 } else { 2 };
         let named = text.split('.').take(parts).collect::<Vec<_>>().join(".");
         let mut releases = RELEASES.iter().enumerate();
@@ -102,13 +117,18 @@ mod tests {
             (7, "3.3-IV3"),
             (17, "3.7-IV2"),
             (21, "3.9-IV0"),
+            (23, "4.0-IV1"),
+            (27, "4.1-IV1"),
+            (30, "4.3-IV0"),
         ] {
             let version = MetadataVersion::from_level(level).unwrap();
             assert_eq!(version.to_string(), name);
             assert_eq!(version.level(), Some(level));
         }
-        assert_eq!([-1, 0, 22].map(MetadataVersion::from_level), [None; 3]);
+        assert_eq!([-1, 0, 31].map(MetadataVersion::from_level), [None; 3]);
         assert_eq!(MetadataVersion::parse("3.0-IV0").unwrap().level(), None);
+        assert_eq!(MetadataVersion::LAST_WITH_ZOOKEEPER.level(), Some(21));
+        assert_eq!(MetadataVersion::parse_any("4.0").unwrap().level(), Some(25));
     }
 
     #[test]

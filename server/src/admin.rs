@@ -10,13 +10,16 @@ use controller::acls::{AclBinding, AclCreateOrDeleteBatch, AclFilter, KraftOrZkA
 use controller::elect_leaders::{
     self, ElectLeadersResults, ElectLeadersType, PartitionsToElect, elect_with_log_ends,
 };
+use controller::elr;
 use controller::features::{self, FeatureUpdate, FeatureUpdateResults};
-use controller::reassignments::{self, ReassignmentTarget, in_progress};
+use controller::image::KRAFT_VERSION;
+use controller::reassignments::{self, ReassignmentTarget, ReplicationFactorChange, in_progress};
 use controller::topics::CommitOrValidate;
 use controller::zookeeper::ReplicaAssignment;
 use controller::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
+use raft::RaftVoterChange;
 
 use crate::entropy::random_u64;
 use crate::kraft::controller_timers::decide;
@@ -58,12 +61,14 @@ pub async fn elect(
 pub async fn reassign(
     shard: &Rc<Shard>,
     topics: Vec<(String, Vec<ReassignmentTarget>)>,
+    factor: ReplicationFactorChange,
 ) -> Result<ElectLeadersResults, ApiError> {
     if shard.node.zk_broker().is_some() {
         return zk::reassign(shard, topics).await;
     }
-    let change =
-        MetadataChangeShardRequest::new(move |image| reassignments::reassign(image, &topics));
+    let change = MetadataChangeShardRequest::new(move |image| {
+        reassignments::reassign_with(image, &topics, factor)
+    });
     shard.send_request(METADATA_SHARD, change).await
 }
 
@@ -143,25 +148,87 @@ pub async fn change_acls(
     }
 }
 
+/// What becomes of the other updates of a request if one is refused.
+#[derive(Clone, Copy)]
+pub enum FeatureUpdateScope {
+    EachAlone,
+    AllOrNone,
+}
+
 /// Changes the finalized levels of features.
 pub async fn update_features(
     shard: &Rc<Shard>,
     updates: Vec<FeatureUpdate>,
+    scope: FeatureUpdateScope,
     mode: CommitOrValidate,
 ) -> Result<FeatureUpdateResults, ApiError> {
-    let me = shard.node.broker_id;
-    let change = match shard.node.zk_broker() {
-        Some(_) => MetadataChangeShardRequest::new(move |_| Ok(reject_all(&updates))),
-        None => {
-            let voters = static_voters(shard).await;
-            MetadataChangeShardRequest::new(move |image| {
-                Ok(features::update(image, me, &voters, &updates, mode))
-            })
+    if shard.node.zk_broker().is_some() {
+        let change = MetadataChangeShardRequest::new(move |_| Ok(reject_all(&updates)));
+        return shard
+            .send_request(METADATA_SHARD, change.by_controller())
+            .await;
+    }
+    let (me, voters) = (shard.node.broker_id, static_voters(shard).await);
+    let may_become_dynamic = !voters.is_empty()
+        && updates
+            .iter()
+            .any(|it| it.feature == KRAFT_VERSION && it.level > 0);
+    let updates = Arc::new(updates);
+    let minimum = shard.config.values.count(elr::MIN_INSYNC_REPLICAS);
+    let decide = |mode, of_quorum: Option<ApiError>| {
+        let (voters, updates) = (voters.clone(), updates.clone());
+        let change = MetadataChangeShardRequest::new(move |image| {
+            let mut decision = features::update(image, me, &voters, &updates, mode);
+            decision.records = elr::with_feature_change(image, decision.records, minimum);
+            for (feature, result) in &mut decision.outcome {
+                if let Some(error) = of_quorum
+                    .as_ref()
+                    .filter(|_| feature == KRAFT_VERSION && result.is_ok())
+                {
+                    *result = Err(error.clone());
+                }
+            }
+            match scope {
+                FeatureUpdateScope::EachAlone => Ok(decision),
+                FeatureUpdateScope::AllOrNone => features::all_or_none(decision),
+            }
+        });
+        shard.send_request(METADATA_SHARD, change.by_controller())
+    };
+    // The quorum's change cannot be undone, so all updates are checked before it.
+    let mut of_quorum = None;
+    if may_become_dynamic {
+        let checked = decide(CommitOrValidate::ValidateOnly, None).await?;
+        let refused = checked
+            .into_iter()
+            .find(|(name, result)| name == KRAFT_VERSION && result.is_err());
+        of_quorum = match refused {
+            Some((_, result)) => result.err(),
+            None => make_quorum_dynamic(shard, mode).await.err(),
+        };
+    }
+    decide(mode, of_quorum).await
+}
+
+/// Raises kraft.version to 1, which is a control record of the quorum and no record of the metadata.
+async fn make_quorum_dynamic(shard: &Shard, mode: CommitOrValidate) -> Result<(), ApiError> {
+    let (voter, change) = (KraftVoterHandle::of(shard), RaftVoterChange::MakeDynamic);
+    let changed = match mode {
+        CommitOrValidate::Commit => voter.change_voters(change).await,
+        CommitOrValidate::ValidateOnly => {
+            voter
+                .inspect(move |raft| raft.voters_after(&change).map(drop))
+                .await
         }
     };
-    shard
-        .send_request(METADATA_SHARD, change.by_controller())
-        .await
+    match changed {
+        Some(Ok(())) => Ok(()),
+        Some(Err(error)) if error.code != ErrorCode::NotLeaderOrFollower => Err(ApiError::new(
+            ErrorCode::InvalidUpdateVersion,
+            error.message,
+        )),
+        _ => Err(ApiError::standard(ErrorCode::NotController)),
+    }
 }
 
 /// The voters of `controller.quorum.voters`, which are those without a directory id.

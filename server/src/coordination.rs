@@ -9,6 +9,7 @@ pub(crate) mod append_markers;
 pub(crate) mod broker_connections;
 mod driver;
 mod encode_batch;
+mod group_cluster;
 pub mod groups;
 pub mod internal_topic;
 mod load;
@@ -18,6 +19,7 @@ mod remote_verification;
 mod send_markers;
 #[cfg(test)]
 mod tests;
+pub(crate) mod topic_expressions;
 pub(crate) mod transactional_append;
 pub mod transactions;
 
@@ -54,11 +56,14 @@ pub trait HostedCoordinatorStateMachine:
     const TOPIC: &'static str;
 
     /// The machine of one partition, before the partition is replayed.
-    fn new(shard: &Shard, partition: &Partition) -> Self;
+    fn new(shard: &Rc<Shard>, partition: &Partition) -> Self;
 
     fn drivers(shard: &Shard) -> &CoordinatorDriversByPartition<Self>;
 
     fn append_settings(shard: &Shard) -> CoordinatorAppendSettings;
+
+    /// Gives the machine what it needs of the cluster's metadata, before each event.
+    fn follow_metadata(&mut self, _shard: &Shard) {}
 
     /// Carries out an action of the machine other than an append.
     fn carry_out(driver: &Rc<CoordinatorDriver<Self>>, effect: Self::Effect);
@@ -119,6 +124,7 @@ pub struct ShardCoordinators {
     groups: CoordinatorDriversByPartition<GroupCoordinator>,
     transactions: CoordinatorDriversByPartition<Transactions>,
     pub peers: CoordinatorToBrokerConnections,
+    verifications: remote_verification::RemoteVerifications,
 }
 
 impl ShardCoordinators {

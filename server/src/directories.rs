@@ -20,6 +20,7 @@ use protocol::ids::{BrokerEpoch, LeaderEpoch, Offset, Uuid};
 
 use crate::clock;
 
+mod cordons;
 pub(crate) mod disk_stalls;
 mod empty_duplicates;
 mod future_logs;
@@ -127,6 +128,8 @@ pub struct LogDirectories {
     replicas: IncompleteOrStaleReplicaTracker,
     /// The requested directories of partitions that do not exist yet.
     requested: Mutex<HashMap<TopicPartition, Uuid>>,
+    /// The ids of the directories of `cordoned.log.dirs`.
+    cordoned: Mutex<Vec<Uuid>>,
 }
 
 impl LogDirectories {
@@ -307,8 +310,8 @@ impl LogDirectories {
         self.all[n].health().failure().is_none()
     }
 
-    /// Creates an empty log in the requested directory, or in the one with the fewest partitions. A
-    /// directory entry of the same name belongs to another log, and is renamed first.
+    /// Creates an empty log in the requested directory, or in the one with the fewest partitions; in a cordoned
+    /// one only if all are. A directory entry of the same name belongs to another log, and is renamed first.
     pub fn create_log(
         &self,
         partition: &TopicPartition,
@@ -334,12 +337,14 @@ impl LogDirectories {
             })?;
         }
         self.missing.forget(partition);
-        let requested = self.take_requested(partition);
+        let cordoned = self.cordoned_ids();
+        let is_cordoned = |n: &usize| cordoned.contains(&self.ids[*n]);
+        let requested = self.take_requested(partition).filter(|n| !is_cordoned(n));
         let n = {
             let mut loads = self.loads();
             let usable = (0..self.for_partitions).filter(|n| self.is_usable(*n));
             let chosen = requested
-                .or_else(|| usable.min_by_key(|n| (self.is_stalled(*n), loads[*n])))
+                .or_else(|| usable.min_by_key(|n| (is_cordoned(n), self.is_stalled(*n), loads[*n])))
                 .or(self.metadata)
                 .unwrap_or(0);
             loads[chosen] += 1;

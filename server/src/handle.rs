@@ -33,4 +33,4 @@ pub use cluster::api_versions::{
 pub use controller::{
     NOT_CAUGHT_UP, check_acls_are_loaded, forms_quorum, own_api as controller_api,
 };
-pub use enabled_apis::is_enabled;
+pub use enabled_apis::{is_enabled, version_max};

@@ -8,6 +8,7 @@
 //! With the controller role, the `voter` takes the observer's place, on the thread `controller`. The active controller's
 //! decisions are written through `quorum_store`, and `controller_timers` makes those that no request asks for.
 
+mod auto_join;
 pub(crate) mod controller_timers;
 pub(crate) mod describe_voters;
 mod heartbeats;

@@ -5,6 +5,7 @@ pub(crate) mod bootstrap_credentials;
 pub(crate) mod change;
 mod change_logging;
 pub(crate) mod committed_image_feed;
+mod cordons;
 pub(crate) mod install_image;
 pub(crate) mod kraft;
 pub(crate) mod publish;

@@ -117,6 +117,7 @@ impl SharedNodeState {
         let cores = thread::available_parallelism().map_or(1, |n| n.get());
         let shards = shard_count(config.num_shards, cores);
         let live = Arc::new(config.with_dynamic(image));
+        directories.cordon(&live.cordoned_log_dirs);
         SharedNodeState {
             started_at: std::time::Instant::now(),
             shards,

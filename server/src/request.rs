@@ -81,6 +81,8 @@ pub struct ApiRequest {
     pub principal: KafkaPrincipal,
     /// The number of the listener, which determines the advertised addresses in responses.
     pub listener: usize,
+    /// Whether a broker has forwarded it in an Envelope.
+    pub is_forwarded: bool,
     /// Counts the request, and sets the throttle time of its response.
     pub quotas: QuotasOfRequest,
     /// Returned with the response.

@@ -17,6 +17,11 @@ fn franz_go_groups_rebalance_and_resume() {
 }
 
 #[test]
+fn franz_go_consumer_groups_rebalance_and_resume() {
+    scenarios::consumer_group(|words| franz_go("consumer-group", words));
+}
+
+#[test]
 fn franz_go_copies_exactly_once() {
     scenarios::transactions(|words| franz_go("transactions", words));
 }

@@ -4,6 +4,7 @@
 
 use std::process::Command;
 
+use chiplog_tests::command_line::chiplog;
 use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::state::{SOON, reach_sparingly};
 use rdkafka::config::ClientConfig;
@@ -30,7 +31,36 @@ pub fn node() -> Node {
 /// The arguments of `program` are: bootstrap, topic, group, first number, count of numbers in a
 /// part.
 pub fn group(program: impl Fn(&[String]) -> Command) {
-    let mut node = node();
+    group_on(&mut node(), program);
+}
+
+/// The same with a consumer group of Kafka 4.
+pub fn consumer_group(program: impl Fn(&[String]) -> Command) {
+    let mut node =
+        Node::start_with(Setup::new().set("group.consumer.heartbeat.interval.ms", "200"));
+    let server = node.bootstrap();
+    chiplog(&[
+        "features",
+        "--bootstrap-server",
+        &server,
+        "upgrade",
+        "--feature",
+        "group.version=1",
+    ])
+    .succeeded();
+    group_on(&mut node, program);
+    let list = [
+        "consumer-groups",
+        "--bootstrap-server",
+        &node.bootstrap(),
+        "--list",
+        "--type",
+        "consumer",
+    ];
+    assert!(chiplog(&list).succeeded().contains("sharers"));
+}
+
+fn group_on(node: &mut Node, program: impl Fn(&[String]) -> Command) {
     node.create_topic("numbers", PARTITIONS);
     for run in 0..2 {
         let words = [
@@ -44,7 +74,7 @@ pub fn group(program: impl Fn(&[String]) -> Command) {
         node.kill();
         node.start_again();
         assert_eq!(
-            committed_at_ends(&node, "sharers", "numbers"),
+            committed_at_ends(node, "sharers", "numbers"),
             3 * PART * (run + 1)
         );
     }

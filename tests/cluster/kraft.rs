@@ -4,7 +4,9 @@
 mod cancelled_reassignments;
 mod controller_failover;
 mod controller_listener;
+mod cordons;
 mod credentials;
+mod eligible_replicas;
 mod features;
 mod forwarding;
 mod growth;

@@ -118,10 +118,15 @@ fn features_are_downgraded_only_without_loss() {
         let line = lines.find(|line| line.starts_with("Feature: metadata.version\t"));
         line.expect("the feature is described").to_owned()
     };
+    // The tool has no name for the levels of Kafka 4.
+    let highest = match node.target() {
+        chiplog_tests::node::Target::Chiplog => "UNKNOWN 30",
+        _ => "3.9-IV0",
+    };
     let finalized = |version: &str| {
         format!(
             "Feature: metadata.version\tSupportedMinVersion: 3.0-IV1\t\
-             SupportedMaxVersion: 3.9-IV0\tFinalizedVersionLevel: {version}\tEpoch: "
+             SupportedMaxVersion: {highest}\tFinalizedVersionLevel: {version}\tEpoch: "
         )
     };
     let now = level();

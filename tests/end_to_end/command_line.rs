@@ -2,8 +2,10 @@
 //! tools with the same arguments.
 
 mod console;
+mod consumer_protocol;
 mod consumers;
 mod ending;
+mod group_configs;
 mod groups;
 mod kafka_4;
 mod notations;

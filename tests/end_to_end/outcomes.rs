@@ -58,7 +58,10 @@ fn kraft_version_is_not_reported_as_upgraded() {
     ];
     let rejected = run(Tool::Features, &arguments);
     assert!(
-        rejected.exit != 0 && rejected.output.contains("The quorum has level 0"),
+        rejected.exit != 0
+            && rejected
+                .output
+                .contains("has no quorum that could become dynamic"),
         "{rejected:?}"
     );
 }

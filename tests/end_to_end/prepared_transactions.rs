@@ -25,14 +25,14 @@ const PREPARE_COMMIT: u8 = 2;
 const PREPARE_ABORT: u8 = 3;
 
 /// A batch in a log file: its position, its marker if it has one, and its value.
-struct Batch {
+pub struct Batch {
     at: u64,
-    is_marker: bool,
-    value: Option<Vec<u8>>,
+    pub is_marker: bool,
+    pub value: Option<Vec<u8>>,
 }
 
 /// Returns the batches in the only log file of a partition.
-fn batches(node: &Node, partition: &str) -> Vec<Batch> {
+pub fn batches(node: &Node, partition: &str) -> Vec<Batch> {
     let bytes = fs::read(log_of(node, partition)).expect("it is readable");
     let mut at = 0;
     let batches = FetchedBatch::all(&bytes).map(|batch| {
@@ -75,7 +75,7 @@ fn last_state(node: &Node) -> Option<u8> {
     last?.value?.get(STATE_AT).copied()
 }
 
-fn cut_last_batch(node: &Node, partition: &str) -> Batch {
+pub fn cut_last_batch(node: &Node, partition: &str) -> Batch {
     let last = batches(node, partition).pop().expect("there is a batch");
     let file = fs::File::options()
         .write(true)

@@ -52,7 +52,7 @@ mod long {
     }
 }
 
-fn kafka_4() -> Setup {
+pub(crate) fn kafka_4() -> Setup {
     let controller = free_port();
     let properties = format!(
         "process.roles=broker,controller\nnode.id=1\nlog.dirs={{directory}}/data\ncontroller.listener.names=CONTROLLER\n\

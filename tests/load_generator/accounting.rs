@@ -9,6 +9,7 @@ use benches::driver::{
     BenchGroupPlan, BenchGroupRead, BenchRecordKeys, BenchRecordValues, BenchTransactionsPlan,
 };
 use benches::results::{BenchRunEnd, BenchRunPhase};
+use chiplog_tests::command_line::chiplog;
 use chiplog_tests::node::Node;
 use chiplog_tests::state::{SOON, reach};
 use protocol::batch::Compression;
@@ -240,4 +241,26 @@ mod long {
         (plan.keys, plan.groups[0].members) = (BenchRecordKeys::Random(u64::MAX), 4);
         assert_all_arrived(&run(&plan, &node.bootstrap()), 20_000, 1);
     }
+}
+
+#[test]
+fn members_of_the_consumer_protocol_read_each_record_once() {
+    let node = node_with_topic(5);
+    let upgrade = format!(
+        "features --bootstrap-server {} upgrade --feature group.version=1",
+        node.bootstrap()
+    );
+    chiplog(&Vec::from_iter(upgrade.split(' '))).succeeded();
+    let mut plan = plan(Fixed(2000), 2000);
+    (
+        plan.groups[0].members,
+        plan.groups[0].uses_consumer_protocol,
+    ) = (3, true);
+    assert_all_arrived(&run(&plan, &node.bootstrap()), 2000, 1);
+    let list = format!(
+        "groups --bootstrap-server {} --list --group-type consumer",
+        node.bootstrap()
+    );
+    let listed = chiplog(&Vec::from_iter(list.split(' '))).succeeded();
+    assert!(listed.contains(&plan.group_id(0, 0)), "{listed}");
 }

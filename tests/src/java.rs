@@ -181,6 +181,19 @@ pub fn run_alone(tool: Tool, arguments: &[&str]) -> ToolOutput {
     }
 }
 
+/// Runs the tool of Kafka 4.3 with this main class, in its own JVM.
+pub fn run_tool_of_kafka_4(main_class: &str, arguments: &[&str]) -> ToolOutput {
+    let mut java = Command::new("java");
+    java.args(jvm::kafka_4_options());
+    java.args(["-cp", &crate::paths::kafka_4_class_path(), main_class]);
+    let ended = java.args(arguments).output().expect("java can be started");
+    ToolOutput {
+        exit: ended.status.code().unwrap_or(-1),
+        output: String::from_utf8_lossy(&ended.stdout).into_owned(),
+        errors: String::from_utf8_lossy(&ended.stderr).into_owned(),
+    }
+}
+
 /// Runs `tool` in its own JVM until `is_complete` says so of its output, for tools that never end. Returns the
 /// output.
 pub fn run_until(tool: Tool, arguments: &[&str], is_complete: impl Fn(&str) -> bool) -> String {

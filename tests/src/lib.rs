@@ -15,7 +15,7 @@ pub mod command_line;
 pub mod fetched;
 pub mod flights;
 pub mod java;
-mod jvm;
+pub mod jvm;
 pub mod load;
 pub mod loop_disk;
 pub mod messages;

@@ -77,7 +77,7 @@ pub fn kafka_class_path() -> String {
 
 /// The class path of Kafka 4's jars.
 pub fn kafka_4_class_path() -> String {
-    class_path("peers/kafka-4/libs", "cargo xtask peers kafka-4")
+    class_path("peers/kafka-4/libs", "cargo xtask peers")
 }
 
 /// The class path of the jars that `kafka-metadata-shell` needs beside Kafka's.

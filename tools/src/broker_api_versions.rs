@@ -71,7 +71,9 @@ pub fn run(options: &BrokerApiVersionsOptions, out: &mut dyn Write) -> ToolResul
 }
 
 fn lines(offered: &[ApiVersion]) -> String {
-    let expected = API_TABLE.iter().filter(|it| it.on_zookeeper_broker);
+    let expected = API_TABLE
+        .iter()
+        .filter(|it| it.version_max_with_zookeeper.is_some());
     let mut texts =
         BTreeMap::from_iter(expected.map(|it| (it.key.code(), "UNSUPPORTED".to_owned())));
     texts.extend(offered.iter().map(|it| (it.api_key, versions_of(it))));

@@ -1,4 +1,4 @@
-//! `chiplog configs`: describes and alters settings of topics, brokers, loggers, client metrics and
+//! `chiplog configs`: describes and alters settings of topics, brokers, loggers, groups, client metrics and
 //! quotas, with kafka-configs' flags and lines.
 
 mod additions;
@@ -98,7 +98,7 @@ struct ConfigEntityShortcutFlags {
     /// The name of a subscription to client metrics.
     #[arg(long)]
     client_metrics: Option<String>,
-    /// The group's ID. Only brokers of Kafka 4 have configs of groups.
+    /// The group's ID. Kafka 3.9 and clusters with ZooKeeper have no configs of groups.
     #[arg(long)]
     group: Option<String>,
 }

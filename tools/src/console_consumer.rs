@@ -355,7 +355,7 @@ impl<'o> ConsoleConsumer<'o> {
         self.restart_timeout(Duration::ZERO);
         // Other members may get the former partitions.
         self.fetcher.assign(BTreeMap::new(), BTreeMap::new());
-        self.printed.clear();
+        let mut kept = std::mem::take(&mut self.printed);
         self.committed.clear();
         let mut positions = BTreeMap::new();
         let partitions = match self.options.partition {
@@ -374,9 +374,14 @@ impl<'o> ConsoleConsumer<'o> {
                     None => topics.into_values().flatten().collect(),
                     Some(membership) => {
                         let names: Vec<String> = topics.into_keys().collect();
+                        let keeps_positions = membership.keeps_positions();
                         let assigned = membership.join(&names)?;
                         positions = membership.committed(&assigned)?;
                         self.committed.clone_from(&positions);
+                        if keeps_positions {
+                            positions
+                                .extend(assigned.iter().filter_map(|at| kept.remove_entry(at)));
+                        }
                         assigned
                     }
                 }

@@ -18,10 +18,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use security::re2_pattern;
 
 use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions, given_names};
 use crate::java_order::{java_hash, map_order};
-use crate::re2_pattern;
 use crate::tool_error::{ToolError, ToolResult, run_tool};
 use client::ToolClusterClient;
 use client::{note, terminal};
@@ -49,7 +49,7 @@ pub struct ConsumerGroupCommandOptions {
     /// Describe the members of the group.
     #[arg(long)]
     members: bool,
-    /// Describe more: the partitions of each member.
+    /// Describe more: the partitions of each member, and the epochs of a group of the type consumer.
     #[arg(long)]
     verbose: bool,
     /// Describe the offsets of the group; this is the default of --describe.

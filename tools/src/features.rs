@@ -8,8 +8,9 @@ use std::io::Write;
 
 use clap::{Args, Subcommand};
 use client::join::join;
-use client::{ClientResult, ToolClientError, ToolClusterClient};
-use controller::image::METADATA_VERSION;
+use client::{ClientResult, ToolClientError, ToolClusterClient, note};
+use controller::image::{KRAFT_VERSION, METADATA_VERSION};
+use controller::release_levels;
 use protocol::error::ErrorCode;
 use protocol::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 use protocol::metadata_version::MetadataVersion;
@@ -76,7 +77,8 @@ struct FeatureLevelChangeOptions {
     /// The new metadata.version, such as 3.9 or 3.7-IV2.
     #[arg(long, value_name = "VERSION")]
     metadata: Option<String>,
-    /// Give all features their default levels in this release of Kafka, which version-mapping prints.
+    /// Give all features their default levels in this release of Kafka, which version-mapping prints. Those
+    /// that the cluster does not have are left out.
     #[arg(long, value_name = "VERSION", conflicts_with_all = ["metadata", "feature"])]
     release_version: Option<String>,
     /// The new level of a feature, such as metadata.version=21; may be given several times.
@@ -94,6 +96,8 @@ struct RequestedFeatureUpdates<'a> {
     levels: Vec<(&'a str, i16)>,
     upgrade_type: i8,
     is_dry_run: bool,
+    /// Whether the levels are the defaults of a release.
+    is_of_release: bool,
 }
 
 pub fn run(options: &FeatureCommandOptions, out: &mut dyn Write) -> ToolResult {
@@ -103,10 +107,13 @@ pub fn run(options: &FeatureCommandOptions, out: &mut dyn Write) -> ToolResult {
         _ => None,
     };
     let mut client = options.connect.client("chiplog-features")?;
-    let Some(updates) = options.command.updates()? else {
+    let Some(mut updates) = options.command.updates()? else {
         return describe(&mut client, node, &options.output, out);
     };
     updates.check()?;
+    if updates.is_of_release {
+        updates.keep_what_the_cluster_has(&mut client)?;
+    }
     let results = updates.send(&mut client)?;
     if options.output.is_json() {
         let objects = results.iter().map(|(feature, (level, result))| {
@@ -130,7 +137,7 @@ pub fn run(options: &FeatureCommandOptions, out: &mut dyn Write) -> ToolResult {
 
 /// The level of a `metadata.version` such as `3.9` or `3.7-IV2`.
 pub fn metadata_version_level(text: &str) -> ToolResult<i16> {
-    let level = MetadataVersion::parse(text).and_then(MetadataVersion::level);
+    let level = MetadataVersion::parse_any(text).and_then(MetadataVersion::level);
     level.ok_or_else(|| {
         let known = join(MetadataVersion::with_levels(), ", ");
         ToolError::usage(format!(
@@ -235,6 +242,7 @@ impl FeatureCommandSubcommand {
                 levels: feature.iter().map(|name| (name.as_str(), 0)).collect(),
                 upgrade_type: downgrade(may_lose_metadata),
                 is_dry_run: *dry_run,
+                is_of_release: false,
             },
         }))
     }
@@ -248,12 +256,12 @@ impl FeatureLevelChangeOptions {
     ) -> ToolResult<RequestedFeatureUpdates<'_>> {
         let mut levels = Vec::new();
         if let Some(version) = &self.metadata {
-            levels.push((METADATA_VERSION, releases::level_of(version)?));
+            levels.push((METADATA_VERSION, metadata_version_level(version)?));
         }
         if let Some(release) = &self.release_version {
-            let level = releases::level_of(release)?;
+            let level = metadata_version_level(release)?;
             levels.push((METADATA_VERSION, level));
-            for (name, level) in releases::default_levels(level) {
+            for (name, level) in release_levels::default_levels(level) {
                 if level > 0 || upgrade_type != UPGRADE {
                     levels.push((name, level));
                 }
@@ -267,6 +275,7 @@ impl FeatureLevelChangeOptions {
             levels,
             upgrade_type,
             is_dry_run: self.dry_run,
+            is_of_release: self.release_version.is_some(),
         })
     }
 }
@@ -292,6 +301,35 @@ impl<'a> RequestedFeatureUpdates<'a> {
                 continue;
             };
             return Err(ToolError::Usage(fault));
+        }
+        Ok(())
+    }
+
+    /// Leaves out the features that the cluster lacks, and a kraft.version that its quorum cannot take. Either would
+    /// fail the command, and Kafka 4 would refuse the other levels with it.
+    fn keep_what_the_cluster_has(&mut self, client: &mut ToolClusterClient) -> ClientResult {
+        let supported = client.describe_features()?.supported_features;
+        self.levels.retain(|&(name, level)| {
+            let is_kept = name == METADATA_VERSION
+                || supported
+                    .iter()
+                    .any(|it| it.name == name && it.max_version > 0);
+            if !is_kept && level > 0 {
+                note!("{name} stays as it is: the cluster does not support it.");
+            }
+            is_kept
+        });
+        let Some(at) = self.levels.iter().position(|it| it.0 == KRAFT_VERSION) else {
+            return Ok(());
+        };
+        let trial = Self {
+            levels: vec![self.levels[at]],
+            is_dry_run: true,
+            ..*self
+        };
+        if let Some((_, Err(error))) = trial.send(client)?.remove(KRAFT_VERSION) {
+            note!("{KRAFT_VERSION} stays as it is. {error}");
+            self.levels.remove(at);
         }
         Ok(())
     }

@@ -17,6 +17,7 @@ mod delete_records;
 mod dump_log;
 mod features;
 mod get_offsets;
+mod groups;
 mod health;
 mod input_file;
 mod java_order;
@@ -28,7 +29,6 @@ mod man_pages;
 mod metadata_quorum;
 mod option_spellings;
 mod progress_bar;
-mod re2_pattern;
 mod reassign_partitions;
 mod recover_zookeeper;
 mod segments;
@@ -107,6 +107,8 @@ enum TopLevelSubcommand {
     ConsoleConsumer(Box<console_consumer::ConsoleConsumerOptions>),
     /// List, describe and delete groups and reset their offsets, as kafka-consumer-groups does.
     ConsumerGroups(Box<consumer_groups::ConsumerGroupCommandOptions>),
+    /// List the groups of all types, as kafka-groups does.
+    Groups(groups::GroupsCommandOptions),
     /// Send lines of standard input as records, as kafka-console-producer does.
     ConsoleProducer(Box<console_producer::ConsoleProducerOptions>),
     /// Delete records before given offsets, as kafka-delete-records does.
@@ -205,6 +207,7 @@ fn main() -> ExitCode {
         TopLevelSubcommand::Acls(options) => acls::run(&options),
         TopLevelSubcommand::ConsoleConsumer(options) => console_consumer::run(&options),
         TopLevelSubcommand::ConsumerGroups(options) => consumer_groups::run(&options),
+        TopLevelSubcommand::Groups(options) => run_tool(groups::run, &options),
         TopLevelSubcommand::Transactions(options) => run_tool(transactions::run, &options),
         TopLevelSubcommand::ConsoleProducer(options) => console_producer::run(&options),
         TopLevelSubcommand::DeleteRecords(options) => run_tool(delete_records::run, &options),

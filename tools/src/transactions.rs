@@ -10,11 +10,11 @@ use std::io::Write;
 use clap::{Args, Subcommand};
 use protocol::messages::describe_producers::ProducerState;
 use protocol::messages::describe_transactions::TransactionState;
+use security::re2_pattern;
 
 use crate::clock::now_millis;
 use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
 use crate::java_order::{partition_hash, sized_map_order};
-use crate::re2_pattern;
 use crate::table::TextTable;
 use crate::tool_error::{ToolError, ToolResult};
 use client::join::join;

@@ -154,6 +154,7 @@ impl BenchAdminClient {
         let topics = topics.map(|partitions| TopicProduceData {
             name: partitions[0].0.as_str().into(),
             partition_data: partitions.iter().map(data).collect(),
+            ..Default::default()
         });
         let request = ProduceRequest {
             acks: -1,

@@ -44,7 +44,7 @@ impl KafkaReleaseJars {
     pub fn find(libs: PathBuf, major: KafkaMajorVersion) -> Result<Self> {
         let fetch = match major {
             KafkaMajorVersion::Three => "cargo xtask peers",
-            KafkaMajorVersion::Four => "cargo xtask peers kafka-4",
+            KafkaMajorVersion::Four => "cargo xtask peers",
         };
         let unusable =
             |why: &str| BenchError::Unusable(format!("{} {why}: run {fetch}", libs.display()));

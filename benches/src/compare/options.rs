@@ -161,7 +161,7 @@ pub enum BrokerComparisonBenchParticipant {
     Baseline,
     /// Apache Kafka 3; its clusters use ZooKeeper.
     Kafka,
-    /// Apache Kafka 4, with KRaft; needs `cargo xtask peers kafka-4`.
+    /// Apache Kafka 4, with KRaft; needs `cargo xtask peers`.
     #[value(name = "kafka-4")]
     Kafka4,
     /// The bare loop for the scenario.

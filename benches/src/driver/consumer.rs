@@ -175,6 +175,8 @@ impl BenchWorkloadConsumer {
                 self.partitions.reset(&bounds, self.index, &services.run);
             }
         }
+        let share = &services.run.group(self.index).shares[self.index.member];
+        share.store(self.partitions.by_index.len(), Ordering::Relaxed);
         self.on_assignment(services);
     }
 

@@ -1,5 +1,5 @@
-//! The thread that keeps one consumer in its classic group: it joins, assigns ranges as the leader, sends heartbeats,
-//! commits and leaves. The consumer gets its partitions as messages.
+//! The thread that keeps one consumer in its group: it joins, assigns ranges as the leader of a classic group, sends
+//! heartbeats, commits and leaves. The consumer gets its partitions as messages.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
-use client::{ClientTopicPartition, CoordinatorType, GroupMember};
+use client::{ClientTopicPartition, CoordinatorType, GroupMember, MemberReconciler};
 use protocol::error::ErrorCode;
 use protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
 
@@ -31,6 +31,8 @@ pub struct BenchGroupMember {
     run: Arc<BenchRunContext>,
     index: BenchGroupMemberIndex,
     member: GroupMember,
+    /// `None` with the classic protocol.
+    reconciler: Option<MemberReconciler>,
     coordinator: BenchCoordinatorClient,
     partitions: Vec<usize>,
     mailbox: BenchLoadThreadMailbox,
@@ -50,11 +52,20 @@ impl BenchGroupMember {
             CoordinatorType::Group,
             run.plan.group_id(index.topic, index.group),
         );
+        let mut member = GroupMember::new(group_id.clone(), None);
+        let reconciler = run.plan.groups[index.group]
+            .uses_consumer_protocol
+            .then(|| {
+                let mut reconciler = MemberReconciler::new(&mut member, None, SESSION_TIMEOUT);
+                reconciler.subscribe(std::slice::from_ref(&run.topics[index.topic].name));
+                reconciler
+            });
         let mut member = Self {
-            coordinator: BenchCoordinatorClient::new(Arc::clone(&run), of, group_id.clone()),
+            coordinator: BenchCoordinatorClient::new(Arc::clone(&run), of, group_id),
             run,
             index,
-            member: GroupMember::new(group_id, None),
+            member,
+            reconciler,
             partitions: Vec::new(),
             mailbox: services.mailbox().clone(),
             client,
@@ -76,7 +87,11 @@ impl BenchGroupMember {
             let Err(error) = self.join().and_then(|()| self.stay(requests)) else {
                 break;
             };
+            let is_fenced =
+                (self.reconciler.as_mut()).map(|it| it.on_error(&mut self.member, error.code()));
             match error.code() {
+                _ if is_fenced == Some(true) => self.partitions.clear(),
+                _ if is_fenced == Some(false) => return Err(error),
                 Some(ErrorCode::MemberIdRequired) => continue,
                 Some(ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration) => {}
                 Some(ErrorCode::UnknownMemberId) => self.member.forget_id(),
@@ -86,15 +101,23 @@ impl BenchGroupMember {
                 break;
             }
             self.run.errors.count(error);
-            let (is_consuming, stopped) = channel();
-            self.send(BenchGroupMemberEvent::Revoked(is_consuming));
-            let _ = stopped.recv();
-            self.commit_last_positions();
+            self.revoke();
         }
         Ok(())
     }
 
+    /// Waits until the consumer has stopped reading, and commits.
+    fn revoke(&mut self) {
+        let (is_consuming, stopped) = channel();
+        self.send(BenchGroupMemberEvent::Revoked(is_consuming));
+        let _ = stopped.recv();
+        self.commit_last_positions();
+    }
+
     fn join(&mut self) -> Result<()> {
+        if self.reconciler.is_some() {
+            return self.heartbeat();
+        }
         let run = Arc::clone(&self.run);
         let topic = &run.topics[self.index.topic];
         let topics = std::slice::from_ref(&topic.name);
@@ -109,9 +132,14 @@ impl BenchGroupMember {
         let assigned = client::assigned_partitions_of(&synced.assignment, |it| it == topic.name);
         let assigned = assigned.map(|it| it.partition as usize);
         self.partitions = assigned.filter(|it| *it < topic.partitions()).collect();
+        self.send_assignment()
+    }
+
+    fn send_assignment(&mut self) -> Result<()> {
+        let run = Arc::clone(&self.run);
         let event = BenchGroupMemberEvent::Assigned {
             generation: self.member.generation(),
-            positions: self.committed_positions(topic)?,
+            positions: self.committed_positions(&run.topics[self.index.topic])?,
         };
         self.send(event);
         Ok(())
@@ -163,6 +191,8 @@ impl BenchGroupMember {
                     && !self.run.group(self.index).is_stable();
                 let interval = if is_forming {
                     RETRY_BACKOFF
+                } else if let Some(reconciler) = &self.reconciler {
+                    Nanos::from_seconds(reconciler.heartbeat_interval().as_secs_f64())
                 } else {
                     HEARTBEAT_INTERVAL
                 };
@@ -175,7 +205,24 @@ impl BenchGroupMember {
         }
     }
 
+    /// With the consumer protocol, a new assignment is taken and then reported by another heartbeat.
     fn heartbeat(&mut self) -> Result<()> {
+        while let Some(reconciler) = &mut self.reconciler {
+            let is_joining = self.member.generation() < 0;
+            let request = reconciler.heartbeat(&self.member);
+            let response = self.coordinator.call(&request, |it| it.error_code)?;
+            reconciler.on_heartbeat(&mut self.member, &response);
+            let topic = self.run.group(self.index).fetch.topic.id;
+            if !reconciler.reconcile(|it| it == topic) && !is_joining {
+                return Ok(());
+            }
+            let count = self.run.topics[self.index.topic].partitions();
+            let owned = reconciler.owned(topic).iter().map(|it| *it as usize);
+            let owned = owned.filter(|it| *it < count).collect();
+            self.revoke();
+            self.partitions = owned;
+            self.send_assignment()?;
+        }
         let request = self.member.heartbeat();
         self.coordinator
             .call(&request, |it| it.error_code)
@@ -209,6 +256,13 @@ impl BenchGroupMember {
     }
 
     fn leave(&mut self) {
+        if self.reconciler.is_some() {
+            if let Some(request) = MemberReconciler::leave(&self.member) {
+                self.commit_last_positions();
+                let _ = self.coordinator.call(&request, |it| it.error_code);
+            }
+            return;
+        }
         let Some(request) = self.member.leave() else {
             return;
         };

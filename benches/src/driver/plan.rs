@@ -178,6 +178,8 @@ pub struct BenchGroupPlan {
     pub members: usize,
     /// Where it reads.
     pub read: BenchGroupRead,
+    /// `group.protocol=consumer` (KIP-848).
+    pub uses_consumer_protocol: bool,
     /// `isolation.level=read_committed`.
     pub is_read_committed: bool,
     /// `fetch.min.bytes`.
@@ -244,6 +246,7 @@ impl Default for BenchGroupPlan {
         Self {
             members: 1,
             read: BenchGroupRead::Tail,
+            uses_consumer_protocol: false,
             is_read_committed: false,
             fetch_min_bytes: 1,
             fetch_max_bytes: 50 << 20,

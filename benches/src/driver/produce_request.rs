@@ -58,6 +58,7 @@ pub fn queue_batches(
         topic_data: vec![TopicProduceData {
             name: wire.topic.as_str().into(),
             partition_data: partition_data.collect(),
+            ..Default::default()
         }],
     };
     let api = wire.api;

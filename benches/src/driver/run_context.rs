@@ -60,6 +60,10 @@ pub struct BenchRunGroup {
     pub fetch: BenchFetchSettings,
     /// The generation in which each member has its partitions, or -1.
     pub generations: Vec<AtomicI32>,
+    /// The number of each member's partitions.
+    pub shares: Vec<AtomicUsize>,
+    /// With the consumer protocol, the number of partitions that the shares add up to.
+    shared_partitions: Option<usize>,
 }
 
 /// A member of a group, by the indexes of the plan.
@@ -213,7 +217,7 @@ impl BenchRunTopic {
             true => BenchAdminClient::offsets(&topic, BenchOffsetSpec::Earliest)?,
             false => Vec::new(),
         };
-        let group = |group| BenchRunGroup::new(group, &topic, admin);
+        let group = |group| BenchRunGroup::new(group, &topic, first_offsets.len(), admin);
         Ok(Self {
             name: name.to_owned(),
             groups: plan.groups.iter().map(group).collect::<Result<_>>()?,
@@ -236,6 +240,7 @@ impl BenchRunGroup {
     fn new(
         plan: &BenchGroupPlan,
         topic: &BenchTopicWithLeaders,
+        partitions: usize,
         admin: &BenchAdminClient,
     ) -> Result<Self> {
         // Requests contain topic ids from version 13 on, but not all brokers have ids.
@@ -251,12 +256,22 @@ impl BenchRunGroup {
                 is_read_committed: plan.is_read_committed,
             },
             generations: (0..plan.members).map(|_| AtomicI32::new(-1)).collect(),
+            shares: (0..plan.members).map(|_| AtomicUsize::new(0)).collect(),
+            shared_partitions: plan.uses_consumer_protocol.then_some(partitions),
         })
     }
 
-    /// Whether all members have their partitions in the same generation.
+    /// Whether all members have their partitions in the same generation. The consumer protocol has none: there the
+    /// members must have all partitions, in even shares.
     pub fn is_stable(&self) -> bool {
         let mut generations = self.generations.iter().map(|it| it.load(Ordering::Relaxed));
+        if let Some(partitions) = self.shared_partitions {
+            let shares = || self.shares.iter().map(|it| it.load(Ordering::Relaxed));
+            let least = partitions / self.shares.len();
+            return generations.all(|it| it >= 0)
+                && shares().sum::<usize>() == partitions
+                && shares().all(|it| it == least || it == least + 1);
+        }
         let first = generations.next().unwrap_or(-1);
         first >= 0 && generations.all(|it| it == first)
     }

@@ -98,6 +98,7 @@ fn whole_response(frame: &[u8], head: RequestHeaderPrefix, ends: &mut [i64]) -> 
         response.responses.push(TopicProduceResponse {
             name: topic.name,
             partition_responses,
+            ..Default::default()
         });
     }
     let encode = |out: &mut _| response.encode(out, head.version);

@@ -219,6 +219,8 @@ fn group(file: &WorkloadFileSettings, table: &str) -> Result<BenchGroupPlan, Str
         ("tail", BenchGroupRead::Tail),
         ("catch-up", BenchGroupRead::CatchUp),
     ];
+    let protocols = [("classic", false), ("consumer", true)];
+    let uses_consumer_protocol = file.choice(&key("protocol"), &protocols)?;
     let levels = [("read_uncommitted", false), ("read_committed", true)];
     let is_read_committed = file.choice(&key("isolation_level"), &levels)?;
     let fetch_min_bytes = file.size(&key("fetch_min_size"), FETCH_BYTES)?;
@@ -230,6 +232,7 @@ fn group(file: &WorkloadFileSettings, table: &str) -> Result<BenchGroupPlan, Str
     Ok(BenchGroupPlan {
         members: members.unwrap_or(default.members),
         read: file.choice(&key("read"), &reads)?.unwrap_or(default.read),
+        uses_consumer_protocol: uses_consumer_protocol.unwrap_or(default.uses_consumer_protocol),
         is_read_committed: is_read_committed.unwrap_or(file.has("transactions")),
         fetch_min_bytes: fetch_min_bytes.unwrap_or(default.fetch_min_bytes),
         fetch_max_bytes: fetch_max_bytes.unwrap_or(default.fetch_max_bytes),

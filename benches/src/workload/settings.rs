@@ -48,6 +48,7 @@ pub(super) const KEYS: &[&str] = &[
     "transactions.abort_every",
     "groups.#.members",
     "groups.#.read",
+    "groups.#.protocol",
     "groups.#.isolation_level",
     "groups.#.fetch_min_size",
     "groups.#.fetch_max_size",

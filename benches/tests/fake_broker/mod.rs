@@ -137,6 +137,7 @@ fn produce(frame: &[u8], head: RequestHeaderPrefix, partitions: &Partitions) -> 
         responses.push(TopicProduceResponse {
             name,
             partition_responses: results,
+            ..Default::default()
         });
     }
     partitions.grown.notify_all();

@@ -33,6 +33,7 @@ use std::time::{Duration, Instant};
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, TimestampMs};
+use protocol::messages::update_raft_voter::UpdateRaftVoterResponse;
 use protocol::wire::{DecodeError, WireDecoder};
 
 pub use self::actions::{RaftReplicaAction, RaftReplicaReport, RaftRequestFailure};
@@ -50,7 +51,7 @@ pub use self::responses::{RaftResponse, RaftResponseContent, RaftResponseSource}
 use self::responses::{RaftResponseBody, RaftResponseHead};
 pub use self::voter_changes::{RaftVoterChange, RaftVoterChangeError};
 use crate::log_summary::{RaftLogSummary, RaftOffsetAndEpoch};
-use crate::observer::{RaftObserver, RaftObserverSettings};
+use crate::observer::{RaftObserver, RaftObserverSettings, error_of};
 use crate::quorum_state::{RaftLeader, RaftQuorumState};
 use crate::voter_set::{RaftEndpoint, RaftListener, RaftReplicaKey, RaftVoterEntry};
 
@@ -227,9 +228,9 @@ impl RaftReplica {
                 let head = RaftResponseHead::decode(api, body, version)?;
                 self.on_voter_response(voter, &head);
             }
-            // The log shows whether it was accepted.
-            Some((lane @ RaftRequestLane::UpdateVoter, _)) => {
-                self.pause(lane, self.settings.fetch_timeout);
+            Some((RaftRequestLane::UpdateVoter, _)) => {
+                let code = UpdateRaftVoterResponse::decode(body, version)?.error_code;
+                self.on_own_entry_sent(error_of(code));
             }
             // It was sent in an earlier role.
             None => {}
@@ -242,9 +243,10 @@ impl RaftReplica {
         match self.lane_of(id) {
             Some((RaftRequestLane::Fetch, _)) => self.on_fetch_failed(),
             Some((RaftRequestLane::Voter(voter), _)) => self.on_voter_failure(voter, failure),
-            Some((lane @ RaftRequestLane::UpdateVoter, _)) => {
-                self.pause(lane, self.settings.fetch_timeout);
-            }
+            Some((RaftRequestLane::UpdateVoter, _)) => self.on_own_entry_sent(match failure {
+                RaftRequestFailure::UnsupportedVersion => ErrorCode::UnsupportedVersion,
+                RaftRequestFailure::NoResponse => ErrorCode::RequestTimedOut,
+            }),
             None => {}
         }
     }

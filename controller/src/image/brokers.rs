@@ -70,6 +70,8 @@ pub struct RegisteredBroker {
     pub in_controlled_shutdown: bool,
     /// The ids of its online log directories.
     pub log_dirs: Vec<Uuid>,
+    /// The directories that get no new logs (KIP-1066); `None` until it has reported them.
+    pub cordoned_log_dirs: Option<Vec<Uuid>>,
     /// Whether it is registered in ZooKeeper, during a migration.
     pub is_migrating_zk_broker: bool,
     /// `min.insync.replicas` in its file. Only a chiplog broker reports it, and only a chiplog controller records it.
@@ -82,6 +84,12 @@ impl RegisteredBroker {
     /// Whether it can be a leader and in the ISR.
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
+    }
+
+    /// Whether all its directories are cordoned, so that it gets no new replicas.
+    pub fn is_cordoned(&self) -> bool {
+        let cordoned = self.cordoned_log_dirs.as_deref().unwrap_or(&[]);
+        !self.log_dirs.is_empty() && self.log_dirs.iter().all(|it| cordoned.contains(it))
     }
 
     /// The endpoint of a listener.

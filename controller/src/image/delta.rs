@@ -25,6 +25,7 @@ pub struct MetadataDelta<'a> {
     /// Registered brokers.
     pub brokers: Vec<MapEntryBeforeAndAfter<'a, BrokerId, Arc<RegisteredBroker>>>,
     image: &'a MetadataImage,
+    has_other_defaults: bool,
 }
 
 impl MetadataImage {
@@ -35,6 +36,7 @@ impl MetadataImage {
             configs: self.configs.differences(&before.configs),
             brokers: self.brokers.differences(&before.brokers),
             image: self,
+            has_other_defaults: self.has_defaults_of_kafka_4() != before.has_defaults_of_kafka_4(),
         }
     }
 }
@@ -84,7 +86,7 @@ impl<'a> MetadataDelta<'a> {
     /// Whether a broker configuration changed; these are the defaults of all topics.
     pub fn broker_configs_changed(&self) -> bool {
         let mut kinds = self.configs.iter().map(|config| config.key.0);
-        kinds.any(|kind| kind == ConfigResourceType::Broker)
+        self.has_other_defaults || kinds.any(|kind| kind == ConfigResourceType::Broker)
     }
 }
 

@@ -23,6 +23,9 @@ pub enum MetadataRecordReplayError {
     /// The topic does not exist.
     #[error("no topic has the id {0}")]
     UnknownTopic(Uuid),
+    /// The topic does not exist.
+    #[error("no topic has the name {0}")]
+    UnknownTopicName(String),
     /// The partition does not exist.
     #[error("topic {0} has no partition {1}")]
     UnknownPartition(Uuid, PartitionIndex),
@@ -99,6 +102,7 @@ impl MetadataImage {
             }
             MetadataRecord::Partition(record) => self.set_partition(record)?,
             MetadataRecord::PartitionChange(record) => self.change_partition(record)?,
+            MetadataRecord::ClearElr(record) => self.clear_elr(&record.topic_name)?,
             MetadataRecord::RemoveTopic(record) => self.remove_topic(record.topic_id)?,
             MetadataRecord::Config(record) => self.set_config(record)?,
             // Kafka 3.9 and earlier releases of chiplog wrote it, without changing the quorum.
@@ -161,6 +165,7 @@ impl MetadataImage {
             fenced: record.fenced,
             in_controlled_shutdown: record.in_controlled_shutdown,
             log_dirs: record.log_dirs.clone(),
+            cordoned_log_dirs: record.cordoned_log_dirs.clone(),
             is_migrating_zk_broker: record.is_migrating_zk_broker,
             compares_logs: record.chiplog_compares_logs,
             min_insync_replicas: usize::try_from(record.chiplog_min_insync_replicas)
@@ -222,14 +227,16 @@ impl MetadataImage {
             if !record.log_dirs.is_empty() {
                 broker.log_dirs.clone_from(&record.log_dirs);
             }
+            if record.cordoned_log_dirs.is_some() {
+                broker
+                    .cordoned_log_dirs
+                    .clone_from(&record.cordoned_log_dirs);
+            }
         })
     }
 
     fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), MetadataRecordReplayError> {
-        let eligible = record
-            .eligible_leader_replicas
-            .as_ref()
-            .or(record.chiplog_eligible.as_ref());
+        let listed = |ids: &Option<Vec<i32>>| broker_ids(ids.as_deref().unwrap_or(&[]));
         let partition = PartitionImage {
             replicas: broker_ids(&record.replicas),
             directories: per_replica(&record.directories, record.replicas.len()),
@@ -240,9 +247,10 @@ impl MetadataImage {
             recovery: recovery("PartitionRecord", record.leader_recovery_state)?,
             leader_epoch: LeaderEpoch(record.leader_epoch),
             partition_epoch: PartitionEpoch(record.partition_epoch),
-            eligible_leaders: eligible.map_or(Vec::new(), |ids| broker_ids(ids)),
+            eligible_leaders: listed(&record.chiplog_eligible),
             unclean: broker_ids(&record.chiplog_unclean),
-            last_eligible_leaders: broker_ids(record.last_known_elr.as_deref().unwrap_or(&[])),
+            elr: listed(&record.eligible_leader_replicas),
+            last_eligible_leaders: listed(&record.last_known_elr),
         };
         let index = PartitionIndex(record.partition_id);
         self.put_partition(record.topic_id, index, partition)
@@ -266,14 +274,14 @@ impl MetadataImage {
         change(&mut next.isr, &record.isr);
         change(&mut next.removing, &record.removing_replicas);
         change(&mut next.adding, &record.adding_replicas);
-        // A controller of Kafka does not maintain the lists, so its change ends them.
+        // A controller of Kafka does not maintain chiplog's lists, so its change ends them.
         let may_outdate =
             record.isr.is_some() || record.replicas.is_some() || record.leader != NO_LEADER_CHANGE;
         if may_outdate || record.chiplog_eligible.is_some() {
             next.eligible_leaders = broker_ids(record.chiplog_eligible.as_deref().unwrap_or(&[]));
             next.unclean = broker_ids(&record.chiplog_unclean);
         }
-        change(&mut next.eligible_leaders, &record.eligible_leader_replicas);
+        change(&mut next.elr, &record.eligible_leader_replicas);
         change(&mut next.last_eligible_leaders, &record.last_known_elr);
         let directories = record.directories.as_deref().unwrap_or(&next.directories);
         next.directories = per_replica(directories, next.replicas.len());
@@ -286,6 +294,27 @@ impl MetadataImage {
         }
         next.partition_epoch = PartitionEpoch(next.partition_epoch.0.wrapping_add(1));
         self.put_partition(id, index, next)
+    }
+
+    /// An empty name means all topics. As on Kafka's nodes, the partition epoch rises where one of Kafka's lists ends.
+    fn clear_elr(&mut self, name: &str) -> Result<(), MetadataRecordReplayError> {
+        if !name.is_empty() && self.topic(name).is_none() {
+            return Err(MetadataRecordReplayError::UnknownTopicName(name.to_owned()));
+        }
+        let before = self.clone();
+        let degraded = before.degraded_partitions();
+        for (topic, index, now) in degraded.filter(|it| name.is_empty() || *it.0.name == *name) {
+            let mut next = now.clone();
+            if !now.elr.is_empty() || !now.last_eligible_leaders.is_empty() {
+                next.partition_epoch = PartitionEpoch(now.partition_epoch.0.wrapping_add(1));
+            }
+            next.elr.clear();
+            next.last_eligible_leaders.clear();
+            next.eligible_leaders.clear();
+            next.unclean.retain(|id| now.isr.contains(id));
+            self.put_partition(topic.id, index, next)?;
+        }
+        Ok(())
     }
 
     fn put_partition(

@@ -2,7 +2,7 @@
 //!
 //! Invariant: applied to an empty image of the same cluster, the records produce the same image.
 
-use protocol::ids::{PartitionIndex, Uuid};
+use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
 use super::{KRAFT_VERSION, METADATA_VERSION, MetadataImage, PartitionImage, RegisteredBroker};
 use crate::record::{
@@ -70,6 +70,7 @@ pub(crate) fn broker_record(broker: &RegisteredBroker) -> MetadataRecord {
         log_dirs: broker.log_dirs.clone(),
         chiplog_compares_logs: broker.compares_logs,
         chiplog_min_insync_replicas: broker.min_insync_replicas.map_or(0, |it| it as i32),
+        cordoned_log_dirs: broker.cordoned_log_dirs.clone(),
     })
 }
 
@@ -78,6 +79,7 @@ pub(crate) fn partition_record(
     index: PartitionIndex,
     partition: &PartitionImage,
 ) -> MetadataRecord {
+    let unless_empty = |ids: &[BrokerId]| (!ids.is_empty()).then(|| raw_ids(ids));
     MetadataRecord::Partition(PartitionRecord {
         partition_id: index.0,
         topic_id,
@@ -90,10 +92,9 @@ pub(crate) fn partition_record(
         leader_epoch: partition.leader_epoch.0,
         partition_epoch: partition.partition_epoch.0,
         directories: partition.directories.clone(),
-        // These fields exist from metadata.version 4.0 on.
-        eligible_leader_replicas: None,
-        last_known_elr: None,
-        chiplog_eligible: Some(raw_ids(&partition.eligible_leaders)).filter(|ids| !ids.is_empty()),
+        eligible_leader_replicas: unless_empty(&partition.elr),
+        last_known_elr: unless_empty(&partition.last_eligible_leaders),
+        chiplog_eligible: unless_empty(&partition.eligible_leaders),
         chiplog_unclean: raw_ids(&partition.unclean),
     })
 }

@@ -52,15 +52,54 @@ pub struct PartitionImage {
     pub leader_epoch: LeaderEpoch,
     /// The number of changes so far.
     pub partition_epoch: PartitionEpoch,
-    /// Replicas outside the ISR that have all committed records (KIP-966).
+    /// The eligible replicas (KIP-966) in chiplog's tagged field, which a controller of Kafka does not maintain.
     pub eligible_leaders: Vec<BrokerId>,
     /// In-sync or eligible replicas that may have lost records, and lead only after a comparison of the logs.
     pub unclean: Vec<BrokerId>,
-    /// The last known eligible leaders (KIP-966).
+    /// The eligible replicas in Kafka's field, which every controller may elect without a comparison.
+    pub elr: Vec<BrokerId>,
+    /// Kafka's `LastKnownElr`. Despite that name it holds the last leader of a partition that has none.
     pub last_eligible_leaders: Vec<BrokerId>,
 }
 
 impl PartitionImage {
+    /// The ISR, or if that is empty the replica that left it last. Without `eligible.leader.replicas.version` that one
+    /// stays in the ISR, so rules that use this function hold with and without the feature.
+    pub fn last_isr(&self) -> &[BrokerId] {
+        match self.last_eligible_leaders[..] {
+            _ if !self.isr.is_empty() || self.leader.is_some() => &self.isr,
+            [last] if self.replicas.contains(&last) => &self.last_eligible_leaders,
+            _ if self.replicas.len() == 1 => &self.replicas,
+            _ => &[],
+        }
+    }
+
+    /// Whether a replica has had all committed records, so that it can be elected without catching up.
+    pub fn is_candidate(&self, id: BrokerId) -> bool {
+        self.last_isr().contains(&id) || self.is_listed_as_eligible(id)
+    }
+
+    /// The candidates outside [`Self::last_isr`].
+    pub fn eligible(&self) -> impl Iterator<Item = BrokerId> {
+        let replicas = self.replicas.iter().copied();
+        replicas.filter(|id| self.is_listed_as_eligible(*id) && !self.last_isr().contains(id))
+    }
+
+    /// Whether a controller of Kafka may elect a replica that no in-sync replica would correct.
+    pub fn is_last_or_in_elr(&self, id: BrokerId) -> bool {
+        self.last_isr() == [id] || self.elr.contains(&id)
+    }
+
+    /// Whether a candidate has started uncleanly. Kafka's controllers record that by removing it from their list.
+    pub fn is_unclean(&self, id: BrokerId) -> bool {
+        self.unclean.contains(&id)
+            || (self.isr.is_empty() && self.last_isr() == [id] && !self.elr.contains(&id))
+    }
+
+    fn is_listed_as_eligible(&self, id: BrokerId) -> bool {
+        self.elr.contains(&id) || self.eligible_leaders.contains(&id)
+    }
+
     pub(crate) fn is_reassigning(&self) -> bool {
         !self.removing.is_empty() || !self.adding.is_empty()
     }
@@ -70,8 +109,13 @@ impl PartitionImage {
         self.leader.is_none() && self.replicas.len() > 1
     }
 
-    pub(super) fn is_degraded(&self) -> bool {
-        self.awaits_log_ends() || !self.eligible_leaders.is_empty()
+    pub(crate) fn is_degraded(&self) -> bool {
+        let lists = [
+            &self.eligible_leaders,
+            &self.elr,
+            &self.last_eligible_leaders,
+        ];
+        self.awaits_log_ends() || lists.iter().any(|it| !it.is_empty())
     }
 
     /// The replicas whose log directory is lost.

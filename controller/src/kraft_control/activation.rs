@@ -6,7 +6,7 @@ use crate::record::{
     ZkMigrationStateRecord, feature_record,
 };
 use crate::record_codec::MIGRATION_LEVEL_MIN;
-use crate::standalone_bootstrap::METADATA_VERSION_LEVEL;
+use crate::standalone_bootstrap::METADATA_VERSION_LEVEL_DEFAULT;
 
 /// The level of metadata.version that added metadata transactions (3.6-IV1).
 const TRANSACTIONS_LEVEL_MIN: i16 = 13;
@@ -18,7 +18,7 @@ pub fn abort_transaction() -> MetadataRecord {
 }
 
 /// The records that begin a new log, from those of `bootstrap.checkpoint`; none if the log has begun. Without a
-/// metadata.version among them, the log gets the highest.
+/// metadata.version among them, the log gets that of Kafka 3.9.
 pub fn first_records(image: &MetadataImage, bootstrap: &[MetadataRecord]) -> Vec<MetadataRecord> {
     if image.feature(METADATA_VERSION).is_some() {
         return Vec::new();
@@ -30,7 +30,7 @@ pub fn first_records(image: &MetadataImage, bootstrap: &[MetadataRecord]) -> Vec
     let level = bootstrap
         .iter()
         .find_map(level_of)
-        .unwrap_or(METADATA_VERSION_LEVEL);
+        .unwrap_or(METADATA_VERSION_LEVEL_DEFAULT);
     let mut records = vec![feature_record(METADATA_VERSION, level)];
     let is_copied = |record: &&MetadataRecord| match record {
         MetadataRecord::FeatureLevel(it) => ![METADATA_VERSION, KRAFT_VERSION].contains(&&*it.name),

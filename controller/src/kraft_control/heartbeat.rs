@@ -13,6 +13,7 @@ use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbe
 
 use super::leadership::{after_loss_of, elect_missing_leaders, leads_any};
 use super::{KraftBrokerSessions, KraftDecisionContext, leaderless, registered};
+use crate::cordons;
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::RegisteredBroker;
 use crate::record::{BrokerRegistrationChangeRecord, MetadataRecord};
@@ -39,6 +40,8 @@ pub fn heartbeat(
         broker,
         &request.offline_log_dirs,
     ));
+    let cordoned = request.cordoned_log_dirs.as_deref();
+    records.extend(cordoned.and_then(|it| cordons::report(image, id, it)));
     let image = &context.image_after(&records);
     let context = &KraftDecisionContext {
         image,
@@ -169,6 +172,7 @@ fn after_failed_directories(
             fenced: 0,
             in_controlled_shutdown: 0,
             log_dirs,
+            ..Default::default()
         },
     )];
     let mut records = after_loss_of(context, &[broker.id], &remaining);

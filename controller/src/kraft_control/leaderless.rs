@@ -6,10 +6,11 @@
 //! heartbeats: ends 60, 100    leader 2, ISR [2], eligible [1]
 //! ```
 //!
-//! The lists are tagged fields of the partition's records, and the log ends one of each heartbeat. Kafka skips them, and
-//! sees an ISR that is never empty. A new controller has the log ends again after one heartbeat of each broker.
+//! The lists are tagged fields of the partition's records, and the log ends one of each heartbeat. Kafka skips them. A new
+//! controller has the log ends again after one heartbeat of each broker.
 //!
-//! Kafka's own fields need a `metadata.version` that Kafka 3.9 cannot read.
+//! With `eligible.leader.replicas.version` 1 the rule is the same, and `partition_change::candidate_lists` stores its
+//! state in Kafka's own fields.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +38,8 @@ pub fn waiting<'a>(
         .filter_map(|it| Some((it, compare(image, sessions, it, RecordLoss::Refused).err()?)))
 }
 
-/// Ends the lists that a lower `min.insync.replicas` or an unregistered broker has outdated. To be called periodically.
+/// Amends the lists that a lower `min.insync.replicas`, an unregistered broker or another level of the feature has outdated.
+/// To be called periodically.
 pub fn drop_outdated_eligible(image: &MetadataImage) -> Vec<MetadataRecord> {
     let amend = |(topic, index, now): PartitionOfTopic<'_>| {
         TargetReplicasLeaderAndIsr::unchanged(now).record(image, topic.id, index, now)
@@ -57,8 +59,12 @@ pub(super) fn after_start(
     mark_unclean(image, id, |now| {
         let has_directory = directory_of(now, id).is_none_or(|it| request.log_dirs.contains(&it));
         // Earlier releases have not marked an eligible replica.
-        let is_known = now.isr.contains(&id) || image.broker(id).is_some_and(|it| it.compares_logs);
-        request.chiplog_min_insync_replicas > 0 && !(was_closed && has_directory && is_known)
+        let is_known = now.isr.contains(&id)
+            || now.elr.contains(&id)
+            || image.broker(id).is_some_and(|it| it.compares_logs);
+        let is_tracked =
+            request.chiplog_min_insync_replicas > 0 || image.has_elr() || now.elr.contains(&id);
+        is_tracked && !(was_closed && has_directory && is_known)
     })
 }
 
@@ -80,7 +86,11 @@ pub(super) fn amend_registration(
         compares_logs,
         ..broker.clone()
     })];
-    let is_eligible = |now: &PartitionImage| now.eligible_leaders.contains(&broker.id);
+    // With the feature, Kafka's controller has checked the start for its own list.
+    let is_eligible = |now: &PartitionImage| {
+        now.eligible_leaders.contains(&broker.id)
+            || (now.elr.contains(&broker.id) && !context.image.has_elr())
+    };
     let mut records = mark_unclean(&context.image_after(&amended), broker.id, is_eligible);
     records.extend(amended);
     records
@@ -135,8 +145,9 @@ pub(super) fn elect_longest_logs(
             .ok()?
             .record(image, topic.id, index, now)
     };
-    let compared = awaiting_log_ends(image)
-        .filter(|(.., now)| now.replicas.iter().any(|id| reports_log_ends(image, *id)));
+    let compared = awaiting_log_ends(image).filter(|(.., now)| {
+        now.isr.is_empty() || now.replicas.iter().any(|id| reports_log_ends(image, *id))
+    });
     compared.filter_map(elect).collect()
 }
 

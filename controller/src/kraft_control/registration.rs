@@ -104,6 +104,7 @@ pub fn register_broker(
         log_dirs,
         chiplog_min_insync_replicas: request.chiplog_min_insync_replicas.max(0),
         chiplog_compares_logs: request.chiplog_compares_logs,
+        cordoned_log_dirs: same.and_then(|it| it.cordoned_log_dirs.clone()),
     }));
     Ok(MetadataRecordsAndResponse {
         records,

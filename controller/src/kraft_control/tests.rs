@@ -1,6 +1,8 @@
 //! Tests of the active controller's decisions, and the controller with a log in memory that they share.
 
 mod brokers;
+mod cordons;
+mod elr;
 mod leaderless;
 mod partitions;
 mod random_events;
@@ -76,6 +78,7 @@ impl TestController {
             let decoded = decode(&value).unwrap();
             assert_eq!(encode_at_level(&decoded, level), value);
             let version_max = match (record, level) {
+                (_, 30..) => 4,
                 (_, 17..) => 3,
                 (MetadataRecord::RegisterBroker(_), 8..) => 2,
                 (

@@ -8,7 +8,8 @@
 //!
 //! If neither can be shown although all replicas run, or if a loss is accepted, the longest log leads uncleanly.
 //!
-//! The rule does not need an in-sync replica, so it holds for an empty ISR too.
+//! With an empty ISR, the last leader has the role of the in-sync replica. If its log cannot be compared, it leads
+//! uncleanly once no other candidate is left to wait for, as under Kafka's controller.
 
 use protocol::ids::BrokerId;
 
@@ -37,6 +38,8 @@ pub enum LogState {
     Intact,
     /// Any other start. It may have lost records.
     Unclean,
+    /// An unclean start of a broker that does not report where its logs end.
+    Unknown,
     /// Its broker has found that it is an older copy, or lacks committed records.
     Incomplete,
     /// It is deleted, or its directory is gone. That may be undone, so its empty substitute leads only if all are
@@ -110,6 +113,16 @@ pub fn elect(replicas: &[Replica], min_insync: usize, loss: RecordLoss) -> Resul
     }
     let has_complete = replicas.iter().any(Replica::is_complete);
     let is_clean = has_complete || have_enough_answered(replicas, min_insync);
+    let is_last_leader = |it: &&Replica| it.role == Role::InSync && it.log == LogState::Unknown;
+    if !is_clean
+        && replicas.iter().all(|it| it.runs() || !it.is_candidate())
+        && let Some(last) = replicas.iter().find(is_last_leader)
+    {
+        return Ok(Elected {
+            leader: last.id,
+            is_clean: false,
+        });
+    }
     let usable = ids(replicas, Replica::can_lead);
     if loss == RecordLoss::Accepted
         && usable.is_empty()
@@ -141,8 +154,12 @@ pub fn elect(replicas: &[Replica], min_insync: usize, loss: RecordLoss) -> Resul
         _ => None,
     });
     let (of_trusted, of_others): (Vec<_>, Vec<_>) = ends.partition(|(id, _)| trusted.contains(id));
-    let leader = match trusted.first() {
-        Some(first) if of_trusted.is_empty() => *first,
+    // The longest of the reported logs is known to be complete only if an intact one is among them.
+    let complete = ids(replicas, Replica::is_complete);
+    let is_bounded = of_trusted.iter().any(|(id, _)| complete.contains(id));
+    let leader = match (complete.first(), trusted.first()) {
+        (Some(first), _) if !is_bounded => *first,
+        (_, Some(first)) if of_trusted.is_empty() => *first,
         _ => choose_log(&of_trusted, &of_others).unwrap_or(usable[0]),
     };
     Ok(Elected { leader, is_clean })
@@ -159,7 +176,8 @@ fn longest_substitute(replicas: &[Replica]) -> Option<BrokerId> {
 
 fn have_enough_answered(replicas: &[Replica], min_insync: usize) -> bool {
     let candidates = replicas.iter().filter(|it| it.is_candidate());
-    let mut running = candidates.clone().filter(|it| it.runs());
+    let answers = |it: &&Replica| it.runs() && it.log != LogState::Unknown;
+    let mut running = candidates.clone().filter(answers);
     let outruns_trusted = |other: &Replica| {
         running
             .clone()
@@ -197,6 +215,17 @@ fn require_all(replicas: &[Replica]) -> Result<(), Wait> {
     let absent = ids(replicas, |it| !it.runs() && it.is_candidate());
     if !absent.is_empty() {
         return Err(Wait::Absent(absent));
+    }
+    // A controller of Kafka can forget all candidates. Then any replica may have been one.
+    if !replicas.iter().any(Replica::is_candidate) {
+        let as_candidate = |it: &Replica| Replica {
+            role: Role::Eligible,
+            ..*it
+        };
+        return match replicas {
+            [] => Err(Wait::Absent(absent)),
+            _ => require_all(&Vec::from_iter(replicas.iter().map(as_candidate))),
+        };
     }
     let has_log = replicas.iter().any(|it| it.is_candidate() && it.can_lead());
     if !has_log || replicas.iter().any(|it| it.report == Report::Unsupported) {

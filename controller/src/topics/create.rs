@@ -12,6 +12,7 @@ use super::{
 };
 use crate::config_source::{BrokerConfigSources, ConfigEntry};
 use crate::decision::{ApiError, MetadataRecordsAndResponse, RandomSource, draw_uuid};
+use crate::elr;
 use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
 use crate::placement::place;
 use crate::record::{MetadataRecord, config_record, topic_record};
@@ -153,6 +154,9 @@ fn create_one(
     for (name, value) in &overrides {
         let resource = (ConfigResourceType::Topic, &*topic.name);
         records.push(config_record(resource, name, Some(value)));
+    }
+    if image.has_elr() && overrides.contains_key(elr::MIN_INSYNC_REPLICAS) {
+        records.push(elr::clear_record(&topic.name));
     }
     for (index, (replicas, isr)) in (0..).zip(&partitions) {
         records.push(new_partition(image, id, index, replicas, isr));

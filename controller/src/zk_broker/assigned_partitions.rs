@@ -72,6 +72,7 @@ fn assigned_partition(state: &LeaderAndIsrPartitionState<'_>) -> ReceivedLeaderA
             partition_epoch: PartitionEpoch(state.partition_epoch),
             eligible_leaders: Vec::new(),
             unclean: Vec::new(),
+            elr: Vec::new(),
             last_eligible_leaders: Vec::new(),
         },
         is_new: state.is_new,

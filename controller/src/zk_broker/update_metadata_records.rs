@@ -126,6 +126,7 @@ fn broker_records(
                 is_migrating_zk_broker: false,
                 min_insync_replicas: None,
                 compares_logs: false,
+                cordoned_log_dirs: None,
             }));
         }
     }
@@ -213,6 +214,7 @@ fn published(state: &UpdateMetadataPartitionState<'_>) -> Option<PartitionImage>
         partition_epoch: PartitionEpoch(state.zk_version),
         eligible_leaders: Vec::new(),
         unclean: Vec::new(),
+        elr: Vec::new(),
         last_eligible_leaders: Vec::new(),
     })
 }

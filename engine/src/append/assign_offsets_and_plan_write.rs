@@ -289,6 +289,7 @@ impl LogWriteBuilder<'_> {
             AppendOrigin::Coordinator
             | AppendOrigin::GuardedCoordinator(_)
             | AppendOrigin::Raft => ProducerEpochSequenceCheckMode::Coordinator,
+            AppendOrigin::NextEpochMarker => ProducerEpochSequenceCheckMode::NextEpochMarker,
             AppendOrigin::Leader => ProducerEpochSequenceCheckMode::Replica,
         };
         let max_timestamp = self.timestamp_of(batch, origin);
@@ -306,7 +307,9 @@ impl LogWriteBuilder<'_> {
             return producers.stage_marker(&marker, rules);
         }
         let transactional = header.attributes.is_transactional();
-        if transactional && !producers.may_be_in_transaction(header.producer_id, origin) {
+        let (producer, epoch) = (header.producer_id, header.producer_epoch);
+        if transactional && !producers.may_be_in_transaction(producer, epoch, origin) {
+            producers.check_epoch(producer, epoch)?;
             return Err(AppendError::InvalidTransaction(
                 "record was not part of an ongoing transaction",
             ));

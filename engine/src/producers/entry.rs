@@ -99,6 +99,8 @@ pub(crate) enum ProducerEpochSequenceCheckMode {
     Client,
     /// Checks only the epoch.
     Coordinator,
+    /// As `Coordinator`, but a marker must have a higher epoch than the transaction that it ends.
+    NextEpochMarker,
     /// Checks nothing, since the leader has accepted the batch.
     Replica,
 }
@@ -160,6 +162,17 @@ impl ProducerStateEntry {
         rules: ProducerEpochSequenceCheckMode,
     ) -> Result<Option<Offset>, AppendError> {
         self.check_epoch(marker.producer, marker.epoch, rules)?;
+        // No marker could end a transaction at the highest epoch otherwise.
+        if rules == ProducerEpochSequenceCheckMode::NextEpochMarker
+            && self.is_in_transaction(marker.epoch)
+            && marker.epoch.0 != i16::MAX
+        {
+            return Err(AppendError::InvalidProducerEpoch {
+                producer: marker.producer,
+                found: marker.epoch,
+                current: self.epoch,
+            });
+        }
         let (found, current) = (marker.coordinator_epoch, self.coordinator_epoch);
         if rules != ProducerEpochSequenceCheckMode::Replica && current > found {
             return Err(AppendError::CoordinatorFenced { found, current });
@@ -206,6 +219,11 @@ impl ProducerStateEntry {
             .find(|b| b.first_sequence() == first_sequence && b.last_sequence == last_sequence)
     }
 
+    /// Whether a transaction with this epoch is open.
+    pub(crate) fn is_in_transaction(&self, epoch: ProducerEpoch) -> bool {
+        self.transaction_start.is_some() && self.epoch == epoch
+    }
+
     /// The batches stored, oldest first.
     pub(crate) fn batches(&self) -> &[ProducerBatchMetadata] {
         &self.batches[..usize::from(self.batches_count)]
@@ -223,7 +241,7 @@ impl ProducerStateEntry {
         }
     }
 
-    fn check_epoch(
+    pub(crate) fn check_epoch(
         &self,
         producer: ProducerId,
         found: ProducerEpoch,

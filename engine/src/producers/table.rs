@@ -9,7 +9,7 @@ use crate::producers::entry::{
     BATCHES_REMEMBERED, DataBatchForProducerState, ProducerBatchMetadata,
     ProducerEpochSequenceCheckMode, ProducerStateEntry, TxnMarkerForProducerState,
 };
-use crate::producers::verification::{TransactionVerifications, VerificationGuard};
+use crate::producers::verification::{BatchToVerify, TransactionVerifications, VerificationGuard};
 use protocol::batch::BatchHeader;
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -112,13 +112,12 @@ impl ProducerStateTable {
         batch: &DataBatchForProducerState,
         rules: ProducerEpochSequenceCheckMode,
     ) -> Result<(), AppendError> {
+        let mut entry = self.entry(batch.producer);
         if rules == ProducerEpochSequenceCheckMode::Client
             && !self.staged.entries.contains_key(&batch.producer)
         {
-            let (producer, sequence) = (batch.producer, batch.first_sequence);
-            self.verifications.check_sequence(producer, sequence)?;
+            self.verifications.check_sequence(batch, &entry)?;
         }
-        let mut entry = self.entry(batch.producer);
         let had_transaction = entry.transaction_start.is_some();
         entry.add_data(batch, rules)?;
         if entry.transaction_start.is_some() && !had_transaction {
@@ -152,7 +151,7 @@ impl ProducerStateTable {
     /// Applies the staged changes after a successful write.
     pub(crate) fn commit(&mut self) {
         for (producer, entry) in self.staged.entries.drain() {
-            self.verifications.end(producer);
+            self.verifications.on_written(producer, &entry);
             self.producers.insert(producer, entry);
         }
         self.ongoing.extend(self.staged.started.drain(..));
@@ -208,38 +207,49 @@ impl ProducerStateTable {
             .copied()
     }
 
-    /// Whether a producer has a transaction open, staged changes included.
-    fn has_open_transaction(&self, producer: ProducerId) -> bool {
-        self.entry(producer).transaction_start.is_some()
-    }
-
-    /// Starts verifying a producer's transaction, unless it has records in this log.
+    /// Starts verifying a producer's transaction, unless it has records in this log or the append will fail anyway.
     pub(crate) fn begin_verification(
         &mut self,
-        producer: ProducerId,
-        epoch: ProducerEpoch,
-        sequence: i32,
+        batch: BatchToVerify,
         now: TimestampMs,
     ) -> Option<VerificationGuard> {
-        (!self.has_open_transaction(producer))
-            .then(|| self.verifications.begin(producer, epoch, sequence, now))
+        let entry = self.entry(batch.producer);
+        let is_open = entry.transaction_start.is_some() && batch.epoch <= entry.epoch;
+        let is_fenced = batch.has_own_epoch && batch.epoch < entry.epoch;
+        (!is_open && !is_fenced).then(|| self.verifications.begin(batch, now))
     }
 
     /// Whether a producer may write a transactional batch: its transaction has records here, or the
     /// partition was verified to be part of it. Includes staged changes.
-    pub(crate) fn may_be_in_transaction(&self, producer: ProducerId, origin: AppendOrigin) -> bool {
+    pub(crate) fn may_be_in_transaction(
+        &self,
+        producer: ProducerId,
+        epoch: ProducerEpoch,
+        origin: AppendOrigin,
+    ) -> bool {
         let verified = match origin {
             AppendOrigin::Client | AppendOrigin::GuardedCoordinator(None) => false,
             AppendOrigin::Guarded(guard) | AppendOrigin::GuardedCoordinator(Some(guard)) => {
-                let is_staged = self.staged.entries.contains_key(&producer);
-                !is_staged && self.verifications.is_valid(producer, guard)
+                let staged = self.staged.entries.get(&producer);
+                self.verifications.is_valid(producer, guard, staged)
             }
             AppendOrigin::VerifiedClient
             | AppendOrigin::Coordinator
+            | AppendOrigin::NextEpochMarker
             | AppendOrigin::Leader
             | AppendOrigin::Raft => true,
         };
-        verified || self.has_open_transaction(producer)
+        verified || self.entry(producer).is_in_transaction(epoch)
+    }
+
+    /// Rejects an epoch that is older than the producer's last one.
+    pub(crate) fn check_epoch(
+        &self,
+        producer: ProducerId,
+        epoch: ProducerEpoch,
+    ) -> Result<(), AppendError> {
+        let rules = ProducerEpochSequenceCheckMode::Client;
+        self.entry(producer).check_epoch(producer, epoch, rules)
     }
 
     /// Removes completed transactions whose markers are below the high watermark.

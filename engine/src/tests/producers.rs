@@ -36,6 +36,114 @@ pub(super) fn transactional(producer: i64, sequence: i32, origin: AppendOrigin) 
     }
 }
 
+fn to_verify(epoch: i16, sequence: i32) -> crate::BatchToVerify {
+    crate::BatchToVerify {
+        producer: ProducerId(5),
+        epoch: ProducerEpoch(epoch),
+        sequence,
+        has_own_epoch: false,
+    }
+}
+
+/// Begins the verification of a batch of version 2. Returns its append, for after the verification.
+fn begun_in_own_epoch(log: &mut Log, epoch: i16, sequence: i32) -> AppendRequest {
+    let batch = crate::BatchToVerify {
+        has_own_epoch: true,
+        ..to_verify(epoch, sequence)
+    };
+    let guard = log.begin_verification(batch, NOW);
+    let options = BatchOptions {
+        producer_id: batch.producer,
+        producer_epoch: batch.epoch,
+        base_sequence: sequence,
+        transactional: true,
+        ..BatchOptions::default()
+    };
+    AppendRequest {
+        origin: guard.map_or(AppendOrigin::Client, AppendOrigin::Guarded),
+        ..of_client(batch_with(1, NOW.0, options))
+    }
+}
+
+fn next_epoch_marker(epoch: i16) -> AppendRequest {
+    let marker = EndTransactionMarker {
+        result: TransactionResult::Commit,
+        coordinator_epoch: 1,
+    };
+    AppendRequest {
+        origin: AppendOrigin::NextEpochMarker,
+        ..of_client(
+            marker
+                .batch(ProducerId(5), ProducerEpoch(epoch), NOW)
+                .into(),
+        )
+    }
+}
+
+/// Appends in one write.
+fn codes<const N: usize>(log: &mut Log, appends: [AppendRequest; N]) -> Vec<ErrorCode> {
+    let outcomes = append_all(log, appends).into_iter();
+    outcomes
+        .map(|it| it.map_or_else(|error| error.code(), |_| ErrorCode::None))
+        .collect()
+}
+
+#[test]
+fn a_guard_of_version_2_outlasts_only_the_previous_transaction() {
+    let dir = TestLog::new(LogConfig::default());
+    let log = &mut dir.open(Shutdown::Closed);
+    let first = begun_in_own_epoch(log, 0, 0);
+    assert_eq!(codes(log, [first]), [ErrorCode::None]);
+    let second = begun_in_own_epoch(log, 1, 0);
+    assert_ne!(
+        second.origin,
+        AppendOrigin::Client,
+        "the open transaction is another one"
+    );
+    assert_eq!(codes(log, [next_epoch_marker(1)]), [ErrorCode::None]);
+    assert_eq!(
+        codes(log, [next_epoch_marker(1), second]),
+        [ErrorCode::None; 2]
+    );
+    assert_eq!(codes(log, [next_epoch_marker(2)]), [ErrorCode::None]);
+    let aborted = begun_in_own_epoch(log, 2, 0);
+    assert_eq!(codes(log, [next_epoch_marker(3)]), [ErrorCode::None]);
+    let late = begun_in_own_epoch(log, 2, 1);
+    assert_eq!(
+        codes(log, [aborted, late]),
+        [ErrorCode::InvalidProducerEpoch; 2]
+    );
+}
+
+#[test]
+fn sequences_of_version_2_begin_at_0() {
+    let dir = TestLog::new(LogConfig::default());
+    let log = &mut dir.open(Shutdown::Closed);
+    for epoch in [0, 1] {
+        let overtaking = begun_in_own_epoch(log, epoch, 1);
+        assert_eq!(
+            codes(log, [overtaking]),
+            [ErrorCode::OutOfOrderSequenceNumber]
+        );
+        let first = begun_in_own_epoch(log, epoch, 0);
+        assert_eq!(
+            codes(log, [first, next_epoch_marker(epoch + 1)]),
+            [ErrorCode::None; 2]
+        );
+    }
+}
+
+#[test]
+fn a_transaction_at_the_highest_epoch_can_end() {
+    let dir = TestLog::new(LogConfig::default());
+    let log = &mut dir.open(Shutdown::Closed);
+    let batch = begun_in_own_epoch(log, i16::MAX, 0);
+    assert_eq!(
+        codes(log, [batch, next_epoch_marker(i16::MAX)]),
+        [ErrorCode::None; 2]
+    );
+}
+
 #[test]
 fn duplicates_return_the_original_offsets() {
     let dir = TestLog::new(LogConfig::default());
@@ -246,10 +354,7 @@ fn a_transaction_must_be_verified_once_and_ends_with_its_marker() {
 fn guards_become_void_after_a_write_or_marker() {
     let dir = TestLog::new(LogConfig::default());
     let mut log = dir.open(Shutdown::Closed);
-    let begin = |log: &mut Log| {
-        let (id, epoch) = (ProducerId(5), ProducerEpoch(0));
-        log.begin_verification(id, epoch, 0, NOW)
-    };
+    let begin = |log: &mut Log| log.begin_verification(to_verify(0, 0), NOW);
     let stale = begin(&mut log).expect("the producer has not written");
     assert_eq!(
         begin(&mut log),
@@ -296,7 +401,7 @@ fn coordinator_writes_need_an_open_transaction_or_a_guard() {
     };
     let unopened = send(&mut log, AppendOrigin::GuardedCoordinator(None));
     assert_eq!(unopened.unwrap_err().code(), ErrorCode::InvalidTxnState);
-    let guard = log.begin_verification(ProducerId(5), ProducerEpoch(0), -1, NOW);
+    let guard = log.begin_verification(to_verify(0, -1), NOW);
     assert!(guard.is_some());
     send(&mut log, AppendOrigin::GuardedCoordinator(guard)).unwrap();
     send(&mut log, AppendOrigin::GuardedCoordinator(None)).unwrap();
@@ -312,7 +417,7 @@ fn a_batch_cannot_overtake_an_unverified_one() {
     let dir = TestLog::new(LogConfig::default());
     let mut log = dir.open(Shutdown::Closed);
     let begin = |log: &mut Log, epoch, sequence| {
-        log.begin_verification(ProducerId(5), ProducerEpoch(epoch), sequence, NOW)
+        log.begin_verification(to_verify(epoch, sequence), NOW)
             .expect("the producer has not written")
     };
     let send = |log: &mut Log, append| append_all(log, [append]).pop().unwrap();

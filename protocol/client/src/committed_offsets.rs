@@ -10,6 +10,15 @@ use protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTop
 
 use super::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
 
+/// What a group has committed for a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct CommittedOffset {
+    /// The offset of the next record to read.
+    pub offset: i64,
+    /// The leader epoch of the last record that was read, if the consumer has committed it.
+    pub leader_epoch: Option<i32>,
+}
+
 impl ToolClusterClient {
     /// Returns the committed offsets of these partitions, or of all partitions.
     pub fn committed_offsets(
@@ -17,6 +26,16 @@ impl ToolClusterClient {
         group: &str,
         partitions: Option<&[ClientTopicPartition]>,
     ) -> ClientResult<BTreeMap<ClientTopicPartition, i64>> {
+        let commits = self.commits(group, partitions)?.into_iter();
+        Ok(commits.map(|(at, it)| (at, it.offset)).collect())
+    }
+
+    /// Like [`ToolClusterClient::committed_offsets`], with the leader epochs.
+    pub fn commits(
+        &mut self,
+        group: &str,
+        partitions: Option<&[ClientTopicPartition]>,
+    ) -> ClientResult<BTreeMap<ClientTopicPartition, CommittedOffset>> {
         let topics = partitions.map(|partitions| {
             let topic = |(name, partition_indexes): (&str, _)| OffsetFetchRequestTopic {
                 name: name.to_owned().into(),
@@ -39,7 +58,12 @@ impl ToolClusterClient {
                     ToolClientError::check(partition.error_code, None)?;
                     if partition.committed_offset >= 0 {
                         let at = ClientTopicPartition::new(&*topic.name, partition.partition_index);
-                        committed.insert(at, partition.committed_offset);
+                        let commit = CommittedOffset {
+                            offset: partition.committed_offset,
+                            leader_epoch: Some(partition.committed_leader_epoch)
+                                .filter(|it| *it >= 0),
+                        };
+                        committed.insert(at, commit);
                     }
                 }
             }
@@ -73,6 +97,7 @@ pub fn commit_request<'a>(
     let topics = topics.map(|(name, offsets)| OffsetCommitRequestTopic {
         name: name.into(),
         partitions: offsets.into_iter().map(partition).collect(),
+        ..Default::default()
     });
     OffsetCommitRequest {
         group_id: group.into(),

@@ -4,6 +4,9 @@
 use std::collections::BTreeMap;
 
 use protocol::error::ErrorCode;
+use protocol::messages::consumer_group_describe::{
+    self, Assignment, ConsumerGroupDescribeRequest, Member,
+};
 use protocol::messages::delete_groups::DeleteGroupsRequest;
 use protocol::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
 use protocol::messages::list_groups::{ListGroupsRequest, ListedGroup};
@@ -35,6 +38,28 @@ pub struct ConsumerGroupDescription {
     pub members: Vec<GroupMemberDescription>,
     /// The coordinator: its id and `host:port`.
     pub coordinator: (i32, String),
+    /// `None` for a classic group.
+    pub epochs: Option<GroupEpochs>,
+}
+
+/// The epochs of a group of the type `consumer` (KIP-848).
+#[derive(Clone, Copy, Debug)]
+pub struct GroupEpochs {
+    /// It rises when an input of the assignment changes.
+    pub group: i32,
+    /// The group epoch for which the target assignment was computed.
+    pub target: i32,
+}
+
+/// How far a member is on its way to the target assignment (KIP-848).
+#[derive(Clone, Debug)]
+pub struct MemberProgress {
+    /// The member epoch.
+    pub epoch: i32,
+    /// Its partitions in the target assignment.
+    pub target: Vec<ClientTopicPartition>,
+    /// Whether it speaks the consumer protocol and not the classic one. Kafka 3.9 does not report that.
+    pub is_upgraded: Option<bool>,
 }
 
 /// A member of a consumer group.
@@ -50,12 +75,25 @@ pub struct GroupMemberDescription {
     pub host: String,
     /// The partitions that it reads.
     pub assignment: Vec<ClientTopicPartition>,
+    /// `None` in a classic group, and in the console, which does not show it.
+    pub progress: Option<MemberProgress>,
 }
 
 impl ToolClusterClient {
     /// Returns all consumer groups of the cluster, or only those with these states and types. Warns
     /// about coordinators that are not available.
     pub fn list_groups(
+        &mut self,
+        states: &[String],
+        types: &[String],
+    ) -> ClientResult<Vec<ListedGroup<'static>>> {
+        let mut groups = self.list_all_groups(states, types)?;
+        groups.retain(|group| is_of_consumers(&group.protocol_type));
+        Ok(groups)
+    }
+
+    /// Like [`ToolClusterClient::list_groups`], with the groups of all protocols.
+    pub fn list_all_groups(
         &mut self,
         states: &[String],
         types: &[String],
@@ -74,9 +112,7 @@ impl ToolClusterClient {
         }
         let mut groups = BTreeMap::new();
         for group in listing.found.into_iter().flat_map(|(_, listed)| listed) {
-            if is_of_consumers(&group.protocol_type) {
-                groups.insert(group.group_id.clone(), group);
-            }
+            groups.insert(group.group_id.clone(), group);
         }
         Ok(groups.into_values().collect())
     }
@@ -89,6 +125,9 @@ impl ToolClusterClient {
         };
         self.retry(|client| {
             let coordinator = client.coordinator(CoordinatorType::Group, id)?;
+            if let Some(group) = client.describe_consumer_group(coordinator, id)? {
+                return Ok(group);
+            }
             let response = client.send_to_broker(coordinator, &request)?;
             let unknown = || ToolClientError::of(ErrorCode::GroupIdNotFound);
             let group = response.groups.into_iter().next().ok_or_else(unknown)?;
@@ -96,6 +135,45 @@ impl ToolClusterClient {
             let address = client.brokers[&coordinator].clone();
             ConsumerGroupDescription::of(group, (coordinator, address))
         })
+    }
+
+    /// Returns whether a group is known to have the type `consumer`, without retrying.
+    pub fn has_consumer_type(&mut self, id: &str) -> bool {
+        let coordinator = self.find_coordinator(CoordinatorType::Group, id);
+        let group = coordinator.and_then(|it| self.describe_consumer_group(it, id));
+        matches!(group, Ok(Some(_)))
+    }
+
+    /// `None` if the group has another type than `consumer`, or the coordinator has no such groups.
+    fn describe_consumer_group(
+        &mut self,
+        coordinator: i32,
+        id: &str,
+    ) -> ClientResult<Option<ConsumerGroupDescription>> {
+        let request = ConsumerGroupDescribeRequest {
+            group_ids: vec![id.into()],
+            include_authorized_operations: false,
+        };
+        let groups = match self.send_to_broker(coordinator, &request) {
+            Err(ToolClientError::Unsupported { .. }) => return Ok(None),
+            response => response?.groups,
+        };
+        let is_other = |code| {
+            let code = ErrorCode::from_code(code);
+            matches!(
+                code,
+                Some(ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion)
+            )
+        };
+        let Some(group) = groups.into_iter().find(|it| !is_other(it.error_code)) else {
+            return Ok(None);
+        };
+        ToolClientError::check(group.error_code, group.error_message.clone())?;
+        let coordinator = (coordinator, self.brokers[&coordinator].clone());
+        Ok(Some(ConsumerGroupDescription::of_consumer_type(
+            group,
+            coordinator,
+        )))
     }
 
     /// Deletes a group and its offsets.
@@ -174,6 +252,7 @@ impl ConsumerGroupDescription {
             client_id: member.client_id.into_owned(),
             host: member.client_host.into_owned(),
             assignment: assigned_partitions(&member.member_assignment),
+            progress: None,
         });
         Ok(ConsumerGroupDescription {
             id: group.group_id.into_owned(),
@@ -181,8 +260,49 @@ impl ConsumerGroupDescription {
             assignor: group.protocol_data.into_owned(),
             members: members.collect(),
             coordinator,
+            epochs: None,
         })
     }
+
+    fn of_consumer_type(
+        group: consumer_group_describe::DescribedGroup<'_>,
+        coordinator: (i32, String),
+    ) -> ConsumerGroupDescription {
+        let member = |member: Member<'_>| GroupMemberDescription {
+            id: member.member_id.into_owned(),
+            instance_id: member.instance_id.map(|id| id.into_owned()),
+            client_id: member.client_id.into_owned(),
+            host: member.client_host.into_owned(),
+            assignment: partitions_in(&member.assignment),
+            progress: Some(MemberProgress {
+                epoch: member.member_epoch,
+                target: partitions_in(&member.target_assignment),
+                is_upgraded: (member.member_type >= 0).then_some(member.member_type == 1),
+            }),
+        };
+        ConsumerGroupDescription {
+            id: group.group_id.into_owned(),
+            state: group.group_state.into_owned(),
+            assignor: group.assignor_name.into_owned(),
+            members: group.members.into_iter().map(member).collect(),
+            coordinator,
+            epochs: Some(GroupEpochs {
+                group: group.group_epoch,
+                target: group.assignment_epoch,
+            }),
+        }
+    }
+}
+
+/// Sorted by topic and number.
+fn partitions_in(assignment: &Assignment<'_>) -> Vec<ClientTopicPartition> {
+    let partitions = assignment.topic_partitions.iter().flat_map(|topic| {
+        let indexes = topic.partitions.iter();
+        indexes.map(|index| ClientTopicPartition::new(&*topic.topic_name, *index))
+    });
+    let mut partitions: Vec<_> = partitions.collect();
+    partitions.sort_unstable();
+    partitions
 }
 
 /// Decodes the partitions of an assignment. Returns none if the assignment is malformed.

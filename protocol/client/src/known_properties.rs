@@ -60,6 +60,8 @@ const CONSUMER: &[ConfigKey] = &[
     row("fetch.min.bytes", Int, Some("1"), AtLeast(0)),
     row("group.id", Text, None, Any),
     row("group.instance.id", Text, None, NonEmpty),
+    row("group.protocol", Text, Some("classic"), OneOfAnyCase(&["CONSUMER", "CLASSIC"])),
+    row("group.remote.assignor", Text, None, Any),
     row("heartbeat.interval.ms", Int, Some("3000"), Any),
     row("isolation.level", Text, Some("read_uncommitted"), OneOf(&["read_committed", "read_uncommitted"])),
     row("key.deserializer", Class, None, Any),

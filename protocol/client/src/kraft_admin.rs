@@ -53,6 +53,7 @@ impl ToolClusterClient {
         let response = self.send_to_any(&DescribeClusterRequest {
             include_cluster_authorized_operations: false,
             endpoint_type: self.endpoint_type as i8,
+            ..Default::default()
         })?;
         ToolClientError::check(response.error_code, response.error_message.clone())?;
         Ok(response)

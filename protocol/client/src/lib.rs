@@ -41,19 +41,22 @@ use backoff::ExponentialBackoff;
 
 pub use aborted_transactions::AbortedTransactionFilter;
 pub use addresses::{host_and_port, parse as parse_bootstrap_servers};
-pub use committed_offsets::{check_commit, commit_request};
+pub use committed_offsets::{CommittedOffset, check_commit, commit_request};
 pub use config::{ToolClientSettings, unknown};
 pub use connection::{ToolBrokerConnection, ToolResponseTimeouts};
 pub use coordinators::PartialResultsByBroker;
 pub use error::{ClientResult, ToolClientError};
 pub use groups::{
-    ConsumerGroupDescription, GroupMemberDescription, assigned_partitions, assigned_partitions_of,
+    ConsumerGroupDescription, GroupEpochs, GroupMemberDescription, MemberProgress,
+    assigned_partitions, assigned_partitions_of,
 };
 pub use kraft_admin::{BootstrapEndpointType, MetadataQuorumDescription};
 pub use list_offsets::{ClientIsolationLevel, OffsetSpec};
-pub use member::GroupMember;
+pub use member::{GroupMember, MemberReconciler};
 pub use metadata::{ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition};
-pub use request_versions::{MultiGroupOffsetFetchRequest, ToolClientRequest};
+pub use request_versions::{
+    ListConfigResourcesRequest, MultiGroupOffsetFetchRequest, ToolClientRequest,
+};
 pub use send_to_leaders::ResultsByPartition;
 pub use transactions::AbortTransactionSpec;
 
@@ -316,17 +319,19 @@ impl ToolClusterClient {
 
     /// Returns the coordinator of a group or a transactional id, and waits until one is available.
     pub fn coordinator(&mut self, of: CoordinatorType, key: &str) -> ClientResult<i32> {
-        self.retry(|client| {
-            let response = client.send_to_any(&FindCoordinatorRequest {
-                key: key.into(),
-                key_type: of as i8,
-                ..Default::default()
-            })?;
-            ToolClientError::check(response.error_code, response.error_message)?;
-            let address = host_and_port(&response.host, response.port);
-            client.brokers.insert(response.node_id, address);
-            Ok(response.node_id)
-        })
+        self.retry(|client| client.find_coordinator(of, key))
+    }
+
+    fn find_coordinator(&mut self, of: CoordinatorType, key: &str) -> ClientResult<i32> {
+        let response = self.send_to_any(&FindCoordinatorRequest {
+            key: key.into(),
+            key_type: of as i8,
+            ..Default::default()
+        })?;
+        ToolClientError::check(response.error_code, response.error_message)?;
+        let address = host_and_port(&response.host, response.port);
+        self.brokers.insert(response.node_id, address);
+        Ok(response.node_id)
     }
 
     /// Updates the known brokers and the controller.

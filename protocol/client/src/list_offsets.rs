@@ -140,6 +140,7 @@ fn request<'a>(
         replica_id,
         isolation_level: isolation as i8,
         topics: topics.collect(),
+        ..Default::default()
     }
 }
 

@@ -1,5 +1,9 @@
-//! A member of a classic consumer group with the range assignor: its state, and the requests that follow from it.
-//! The caller sends them, by its own rules for retries and time limits.
+//! A member of a consumer group: its state, and the requests that follow from it. The caller sends them, by its own
+//! rules for retries and time limits.
+//!
+//! The classic protocol with the range assignor is here, the consumer protocol in `reconciler`.
+
+mod reconciler;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,6 +20,8 @@ use protocol::records::consumer_protocol::ConsumerProtocolSubscription;
 use protocol::wire::WireDecoder;
 
 use crate::{ClientTopicPartition, commit_request, range_assignor};
+
+pub use reconciler::MemberReconciler;
 
 const PROTOCOL_TYPE: &str = "consumer";
 
@@ -59,7 +65,7 @@ impl GroupMember {
         &self.group
     }
 
-    /// -1 before the first join.
+    /// The generation or the member epoch; -1 before the first join.
     pub fn generation(&self) -> i32 {
         self.generation
     }

@@ -48,6 +48,29 @@ impl ToolClientRequest for MultiGroupOffsetFetchRequest<'_> {
     }
 }
 
+/// ListClientMetricsResources for other types of resources, which Kafka 4 calls ListConfigResources (KIP-1142).
+pub struct ListConfigResourcesRequest(
+    pub m::list_client_metrics_resources::ListClientMetricsResourcesRequest,
+);
+
+impl ToolClientRequest for ListConfigResourcesRequest {
+    const KEY: ApiKey = ApiKey::ListClientMetricsResources;
+    const OLDEST: i16 = 1;
+    const NEWEST: i16 = 1;
+    type Response = m::list_client_metrics_resources::ListClientMetricsResourcesResponse<'static>;
+
+    fn encode(&self, encoder: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
+        self.0.encode(encoder, version)
+    }
+
+    fn decode(decoder: &mut WireDecoder<'_>, version: i16) -> Result<Self::Response, DecodeError> {
+        m::list_client_metrics_resources::ListClientMetricsResourcesResponse::decode(
+            decoder, version,
+        )
+        .map(|it| it.into_owned())
+    }
+}
+
 macro_rules! exchanges {
     ($($module:ident::$request:ident$(<$life:lifetime>)? => $response:ident$(<$response_life:lifetime>)?,
        $key:ident, $oldest:literal..=$newest:literal $(, has_response $has_response:expr)?
@@ -92,6 +115,8 @@ exchanges! {
     alter_replica_log_dirs::AlterReplicaLogDirsRequest<'_> => AlterReplicaLogDirsResponse<'static>, AlterReplicaLogDirs, 0..=2;
     alter_user_scram_credentials::AlterUserScramCredentialsRequest<'_> => AlterUserScramCredentialsResponse<'static>, AlterUserScramCredentials, 0..=0;
     api_versions::ApiVersionsRequest<'_> => ApiVersionsResponse<'static>, ApiVersions, 3..=4;
+    consumer_group_describe::ConsumerGroupDescribeRequest<'_> => ConsumerGroupDescribeResponse<'static>, ConsumerGroupDescribe, 0..=1;
+    consumer_group_heartbeat::ConsumerGroupHeartbeatRequest<'_> => ConsumerGroupHeartbeatResponse<'static>, ConsumerGroupHeartbeat, 0..=1;
     create_acls::CreateAclsRequest<'_> => CreateAclsResponse<'static>, CreateAcls, 1..=3;
     create_delegation_token::CreateDelegationTokenRequest<'_> => CreateDelegationTokenResponse<'static>, CreateDelegationToken, 0..=3;
     create_topics::CreateTopicsRequest<'_> => CreateTopicsResponse<'static>, CreateTopics, 2..=7;

@@ -122,6 +122,7 @@ impl ToolClusterClient {
                     partition_indexes: vec![at.partition],
                 }],
                 coordinator_epoch: transaction.coordinator_epoch,
+                ..Default::default()
             }],
         };
         let responses = self.send_to_leaders([at.clone()], |client, leader, _| {

@@ -10,19 +10,34 @@ use crate::json_writer::{JsonText, JsonWriter};
 /// Decoded, a record may take 40 times its size.
 const RECORD_BYTES_MAX: usize = 512 << 10;
 
-/// The schemas of key and value without the suffixes `Key` and `Value`, indexed by the version at the
-/// start of the key.
-pub const GROUP_SCHEMAS: [&str; 9] = [
-    "OffsetCommit",
-    "OffsetCommit",
-    "GroupMetadata",
-    "ConsumerGroupMetadata",
-    "ConsumerGroupPartitionMetadata",
-    "ConsumerGroupMemberMetadata",
-    "ConsumerGroupTargetAssignmentMetadata",
-    "ConsumerGroupTargetAssignmentMember",
-    "ConsumerGroupCurrentMemberAssignment",
-];
+/// The schemas of a record of `__consumer_offsets` without the suffixes `Key` and `Value`, by the type at
+/// the start of its key.
+pub fn group_schema(record_type: i16) -> Option<&'static str> {
+    Some(match record_type {
+        0 | 1 => "OffsetCommit",
+        2 => "GroupMetadata",
+        3 => "ConsumerGroupMetadata",
+        4 => "ConsumerGroupPartitionMetadata",
+        5 => "ConsumerGroupMemberMetadata",
+        6 => "ConsumerGroupTargetAssignmentMetadata",
+        7 => "ConsumerGroupTargetAssignmentMember",
+        8 => "ConsumerGroupCurrentMemberAssignment",
+        10 => "ShareGroupMemberMetadata",
+        11 => "ShareGroupMetadata",
+        12 => "ShareGroupTargetAssignmentMetadata",
+        13 => "ShareGroupTargetAssignmentMember",
+        14 => "ShareGroupCurrentMemberAssignment",
+        15 => "ShareGroupStatePartitionMetadata",
+        16 => "ConsumerGroupRegularExpression",
+        17 => "StreamsGroupMetadata",
+        19 => "StreamsGroupMemberMetadata",
+        20 => "StreamsGroupTargetAssignmentMetadata",
+        21 => "StreamsGroupTargetAssignmentMember",
+        22 => "StreamsGroupCurrentMemberAssignment",
+        23 => "StreamsGroupTopology",
+        _ => return None,
+    })
+}
 
 /// The protocol type whose subscriptions and assignments are decoded.
 const CONSUMER_PROTOCOL: &str = "consumer";
@@ -48,12 +63,12 @@ impl InternalTopic {
 
     /// The name of the schemas of the record with this key, without the suffix `Key` or `Value`.
     pub fn record_type(self, key: &[u8]) -> Result<&'static str, String> {
-        let types: &[&str] = match self {
-            InternalTopic::Groups => &GROUP_SCHEMAS,
-            InternalTopic::Transactions => &["TransactionLog"],
+        let number = i16::from_be_bytes(*key.first_chunk().ok_or("the key has no record type")?);
+        let name = match self {
+            InternalTopic::Groups => group_schema(number),
+            InternalTopic::Transactions => (number == 0).then_some("TransactionLog"),
         };
-        let number = u16::from_be_bytes(*key.first_chunk().ok_or("the key has no record type")?);
-        let name = types.get(usize::from(number)).copied();
+        let number = number.cast_unsigned();
         name.ok_or_else(|| format!("the record type {number} is not known"))
     }
 }
@@ -91,5 +106,36 @@ fn decode_field(member: &mut OrderedJsonValue, field: &str, schema: &str) {
         && let Ok(json) = message_json(schema, rest, i16::from_be_bytes(*version))
     {
         *value = json;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_record_type_of_groups_has_its_schemas() {
+        let unused: Vec<i16> = (0..=24).filter(|it| group_schema(*it).is_none()).collect();
+        assert_eq!(unused, [9, 18, 24]);
+        for (number, name) in (0..=23).filter_map(|it| Some((it, group_schema(it)?))) {
+            let key = layouts::by_name(&format!("{name}Key")).unwrap();
+            assert!(key.versions.contains(&number), "{name}");
+            assert!(
+                layouts::by_name(&format!("{name}Value")).is_some(),
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_tagged_field_is_shown_only_if_the_record_has_it() {
+        let json = |tags: &[u8]| {
+            let value = [&[0, 0, 0, 7], tags].concat();
+            let json = message_json("ConsumerGroupMetadataValue", &value, 0);
+            json.unwrap().to_string()
+        };
+        assert_eq!(json(&[0]), r#"{"epoch":7}"#);
+        let hash = [1, 0, 8, 0, 0, 0, 0, 0, 0, 0, 5];
+        assert_eq!(json(&hash), r#"{"epoch":7,"metadataHash":5}"#);
     }
 }

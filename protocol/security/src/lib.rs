@@ -17,6 +17,7 @@ pub mod password_encoder;
 pub mod principal;
 pub mod properties_file;
 mod random;
+pub mod re2_pattern;
 pub mod sasl;
 pub mod secret;
 pub mod tls;

@@ -11,19 +11,21 @@ use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 80, versions 0, flexible from 0.
+/// The request of API 80, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct AddRaftVoterRequest<'a> {
-    /// Version 0; nullable in 0.
+    /// Versions 0 to 1; nullable in 0 to 1.
     pub cluster_id: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub timeout_ms: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub voter_id: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub voter_directory_id: Uuid,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub listeners: Vec<Listener<'a>>,
+    /// Version 1; default true.
+    pub ack_when_committed: bool,
 }
 
 impl Default for AddRaftVoterRequest<'_> {
@@ -34,6 +36,7 @@ impl Default for AddRaftVoterRequest<'_> {
             voter_id: 0,
             voter_directory_id: Uuid::ZERO,
             listeners: Vec::new(),
+            ack_when_committed: true,
         }
     }
 }
@@ -44,7 +47,7 @@ impl<'a> AddRaftVoterRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -74,6 +77,7 @@ impl<'a> AddRaftVoterRequest<'a> {
             voter_id: self.voter_id,
             voter_directory_id: self.voter_directory_id,
             listeners: owned::array(self.listeners, Listener::into_owned),
+            ack_when_committed: self.ack_when_committed,
         }
     }
 
@@ -83,6 +87,7 @@ impl<'a> AddRaftVoterRequest<'a> {
         let voter_id = d.i32();
         let voter_directory_id = d.uuid();
         let listeners = d.array(5, version, Listener::read);
+        let ack_when_committed = if version >= 1 { d.bool() } else { true };
         d.skip_tags();
         Self {
             cluster_id,
@@ -90,6 +95,7 @@ impl<'a> AddRaftVoterRequest<'a> {
             voter_id,
             voter_directory_id,
             listeners,
+            ack_when_committed,
         }
     }
 
@@ -99,18 +105,23 @@ impl<'a> AddRaftVoterRequest<'a> {
         e.i32(self.voter_id);
         e.uuid(self.voter_directory_id);
         e.array(&self.listeners, version, Listener::write);
+        if version >= 1 {
+            e.bool(self.ack_when_committed);
+        } else if !self.ack_when_committed {
+            e.not_in_version("ack_when_committed", version);
+        }
         e.no_tags();
     }
 }
 
-/// Part of `AddRaftVoterRequest`, versions 0.
+/// Part of `AddRaftVoterRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Listener<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub name: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub host: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub port: u16,
 }
 
@@ -140,14 +151,14 @@ impl<'a> Listener<'a> {
     }
 }
 
-/// The response of API 80, versions 0, flexible from 0.
+/// The response of API 80, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct AddRaftVoterResponse<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub throttle_time_ms: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub error_code: i16,
-    /// Version 0; nullable in 0.
+    /// Versions 0 to 1; nullable in 0 to 1.
     pub error_message: Option<Cow<'a, str>>,
 }
 
@@ -167,7 +178,7 @@ impl<'a> AddRaftVoterResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {

@@ -11,12 +11,14 @@ use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 45, versions 0, flexible from 0.
+/// The request of API 45, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct AlterPartitionReassignmentsRequest<'a> {
-    /// Version 0; default 60000.
+    /// Versions 0 to 1; default 60000.
     pub timeout_ms: i32,
-    /// Version 0.
+    /// Version 1; default true.
+    pub allow_replication_factor_change: bool,
+    /// Versions 0 to 1.
     pub topics: Vec<ReassignableTopic<'a>>,
 }
 
@@ -24,6 +26,7 @@ impl Default for AlterPartitionReassignmentsRequest<'_> {
     fn default() -> Self {
         Self {
             timeout_ms: 60000,
+            allow_replication_factor_change: true,
             topics: Vec::new(),
         }
     }
@@ -35,7 +38,7 @@ impl<'a> AlterPartitionReassignmentsRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -61,30 +64,41 @@ impl<'a> AlterPartitionReassignmentsRequest<'a> {
     pub fn into_owned(self) -> AlterPartitionReassignmentsRequest<'static> {
         AlterPartitionReassignmentsRequest {
             timeout_ms: self.timeout_ms,
+            allow_replication_factor_change: self.allow_replication_factor_change,
             topics: owned::array(self.topics, ReassignableTopic::into_owned),
         }
     }
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let timeout_ms = d.i32();
+        let allow_replication_factor_change = if version >= 1 { d.bool() } else { true };
         let topics = d.array(3, version, ReassignableTopic::read);
         d.skip_tags();
-        Self { timeout_ms, topics }
+        Self {
+            timeout_ms,
+            allow_replication_factor_change,
+            topics,
+        }
     }
 
     pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.timeout_ms);
+        if version >= 1 {
+            e.bool(self.allow_replication_factor_change);
+        } else if !self.allow_replication_factor_change {
+            e.not_in_version("allow_replication_factor_change", version);
+        }
         e.array(&self.topics, version, ReassignableTopic::write);
         e.no_tags();
     }
 }
 
-/// Part of `AlterPartitionReassignmentsRequest`, versions 0.
+/// Part of `AlterPartitionReassignmentsRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ReassignableTopic<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub name: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partitions: Vec<ReassignablePartition>,
 }
 
@@ -111,12 +125,12 @@ impl<'a> ReassignableTopic<'a> {
     }
 }
 
-/// Part of `AlterPartitionReassignmentsRequest`, versions 0.
+/// Part of `AlterPartitionReassignmentsRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ReassignablePartition {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partition_index: i32,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub replicas: Option<Vec<i32>>,
 }
 
@@ -138,16 +152,18 @@ impl ReassignablePartition {
     }
 }
 
-/// The response of API 45, versions 0, flexible from 0.
+/// The response of API 45, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct AlterPartitionReassignmentsResponse<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub throttle_time_ms: i32,
-    /// Version 0.
+    /// Version 1; default true.
+    pub allow_replication_factor_change: bool,
+    /// Versions 0 to 1.
     pub error_code: i16,
-    /// Version 0; nullable in 0.
+    /// Versions 0 to 1; nullable in 0 to 1.
     pub error_message: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub responses: Vec<ReassignableTopicResponse<'a>>,
 }
 
@@ -155,6 +171,7 @@ impl Default for AlterPartitionReassignmentsResponse<'_> {
     fn default() -> Self {
         Self {
             throttle_time_ms: 0,
+            allow_replication_factor_change: true,
             error_code: 0,
             error_message: Some(Cow::Borrowed("")),
             responses: Vec::new(),
@@ -168,7 +185,7 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -201,6 +218,7 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
     pub fn into_owned(self) -> AlterPartitionReassignmentsResponse<'static> {
         AlterPartitionReassignmentsResponse {
             throttle_time_ms: self.throttle_time_ms,
+            allow_replication_factor_change: self.allow_replication_factor_change,
             error_code: self.error_code,
             error_message: owned::nullable_string(self.error_message),
             responses: owned::array(self.responses, ReassignableTopicResponse::into_owned),
@@ -209,12 +227,14 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
+        let allow_replication_factor_change = if version >= 1 { d.bool() } else { true };
         let error_code = d.i16();
         let error_message = d.nullable_string();
         let responses = d.array(3, version, ReassignableTopicResponse::read);
         d.skip_tags();
         Self {
             throttle_time_ms,
+            allow_replication_factor_change,
             error_code,
             error_message,
             responses,
@@ -224,6 +244,9 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
+        if version >= 1 {
+            e.bool(self.allow_replication_factor_change);
+        }
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.responses, version, ReassignableTopicResponse::write);
@@ -231,8 +254,11 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
     }
 
     /// Writes what is before the elements of `responses`, of which `count` are written next.
-    pub fn begin_responses(&self, e: &mut WireEncoder, _version: i16, count: usize) {
+    pub fn begin_responses(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
+        if version >= 1 {
+            e.bool(self.allow_replication_factor_change);
+        }
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array_len(count);
@@ -244,12 +270,12 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
     }
 }
 
-/// Part of `AlterPartitionReassignmentsResponse`, versions 0.
+/// Part of `AlterPartitionReassignmentsResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ReassignableTopicResponse<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub name: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partitions: Vec<ReassignablePartitionResponse<'a>>,
 }
 
@@ -292,14 +318,14 @@ impl<'a> ReassignableTopicResponse<'a> {
     }
 }
 
-/// Part of `AlterPartitionReassignmentsResponse`, versions 0.
+/// Part of `AlterPartitionReassignmentsResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ReassignablePartitionResponse<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partition_index: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub error_code: i16,
-    /// Version 0; nullable in 0.
+    /// Versions 0 to 1; nullable in 0 to 1.
     pub error_message: Option<Cow<'a, str>>,
 }
 

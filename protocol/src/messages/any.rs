@@ -191,6 +191,16 @@ pub enum AnyRequest<'a> {
     ReadShareGroupStateSummary(
         read_share_group_state_summary::ReadShareGroupStateSummaryRequest<'a>,
     ),
+    /// `StreamsGroupHeartbeat`.
+    StreamsGroupHeartbeat(streams_group_heartbeat::StreamsGroupHeartbeatRequest<'a>),
+    /// `StreamsGroupDescribe`.
+    StreamsGroupDescribe(streams_group_describe::StreamsGroupDescribeRequest<'a>),
+    /// `DescribeShareGroupOffsets`.
+    DescribeShareGroupOffsets(describe_share_group_offsets::DescribeShareGroupOffsetsRequest<'a>),
+    /// `AlterShareGroupOffsets`.
+    AlterShareGroupOffsets(alter_share_group_offsets::AlterShareGroupOffsetsRequest<'a>),
+    /// `DeleteShareGroupOffsets`.
+    DeleteShareGroupOffsets(delete_share_group_offsets::DeleteShareGroupOffsetsRequest<'a>),
 }
 
 impl<'a> AnyRequest<'a> {
@@ -487,6 +497,26 @@ impl<'a> AnyRequest<'a> {
                 )
                 .map(AnyRequest::ReadShareGroupStateSummary)
             }
+            ApiKey::StreamsGroupHeartbeat => {
+                streams_group_heartbeat::StreamsGroupHeartbeatRequest::decode(d, version)
+                    .map(AnyRequest::StreamsGroupHeartbeat)
+            }
+            ApiKey::StreamsGroupDescribe => {
+                streams_group_describe::StreamsGroupDescribeRequest::decode(d, version)
+                    .map(AnyRequest::StreamsGroupDescribe)
+            }
+            ApiKey::DescribeShareGroupOffsets => {
+                describe_share_group_offsets::DescribeShareGroupOffsetsRequest::decode(d, version)
+                    .map(AnyRequest::DescribeShareGroupOffsets)
+            }
+            ApiKey::AlterShareGroupOffsets => {
+                alter_share_group_offsets::AlterShareGroupOffsetsRequest::decode(d, version)
+                    .map(AnyRequest::AlterShareGroupOffsets)
+            }
+            ApiKey::DeleteShareGroupOffsets => {
+                delete_share_group_offsets::DeleteShareGroupOffsetsRequest::decode(d, version)
+                    .map(AnyRequest::DeleteShareGroupOffsets)
+            }
         }
     }
 
@@ -581,6 +611,11 @@ impl<'a> AnyRequest<'a> {
             AnyRequest::WriteShareGroupState(message) => message.encode(e, version),
             AnyRequest::DeleteShareGroupState(message) => message.encode(e, version),
             AnyRequest::ReadShareGroupStateSummary(message) => message.encode(e, version),
+            AnyRequest::StreamsGroupHeartbeat(message) => message.encode(e, version),
+            AnyRequest::StreamsGroupDescribe(message) => message.encode(e, version),
+            AnyRequest::DescribeShareGroupOffsets(message) => message.encode(e, version),
+            AnyRequest::AlterShareGroupOffsets(message) => message.encode(e, version),
+            AnyRequest::DeleteShareGroupOffsets(message) => message.encode(e, version),
         }
     }
 
@@ -675,6 +710,11 @@ impl<'a> AnyRequest<'a> {
             AnyRequest::WriteShareGroupState(_) => ApiKey::WriteShareGroupState,
             AnyRequest::DeleteShareGroupState(_) => ApiKey::DeleteShareGroupState,
             AnyRequest::ReadShareGroupStateSummary(_) => ApiKey::ReadShareGroupStateSummary,
+            AnyRequest::StreamsGroupHeartbeat(_) => ApiKey::StreamsGroupHeartbeat,
+            AnyRequest::StreamsGroupDescribe(_) => ApiKey::StreamsGroupDescribe,
+            AnyRequest::DescribeShareGroupOffsets(_) => ApiKey::DescribeShareGroupOffsets,
+            AnyRequest::AlterShareGroupOffsets(_) => ApiKey::AlterShareGroupOffsets,
+            AnyRequest::DeleteShareGroupOffsets(_) => ApiKey::DeleteShareGroupOffsets,
         }
     }
 
@@ -854,6 +894,21 @@ impl<'a> AnyRequest<'a> {
             }
             AnyRequest::ReadShareGroupStateSummary(message) => {
                 AnyRequest::ReadShareGroupStateSummary(message.into_owned())
+            }
+            AnyRequest::StreamsGroupHeartbeat(message) => {
+                AnyRequest::StreamsGroupHeartbeat(message.into_owned())
+            }
+            AnyRequest::StreamsGroupDescribe(message) => {
+                AnyRequest::StreamsGroupDescribe(message.into_owned())
+            }
+            AnyRequest::DescribeShareGroupOffsets(message) => {
+                AnyRequest::DescribeShareGroupOffsets(message.into_owned())
+            }
+            AnyRequest::AlterShareGroupOffsets(message) => {
+                AnyRequest::AlterShareGroupOffsets(message.into_owned())
+            }
+            AnyRequest::DeleteShareGroupOffsets(message) => {
+                AnyRequest::DeleteShareGroupOffsets(message.into_owned())
             }
         }
     }
@@ -1048,6 +1103,16 @@ pub enum AnyResponse<'a> {
     ReadShareGroupStateSummary(
         read_share_group_state_summary::ReadShareGroupStateSummaryResponse<'a>,
     ),
+    /// `StreamsGroupHeartbeat`.
+    StreamsGroupHeartbeat(streams_group_heartbeat::StreamsGroupHeartbeatResponse<'a>),
+    /// `StreamsGroupDescribe`.
+    StreamsGroupDescribe(streams_group_describe::StreamsGroupDescribeResponse<'a>),
+    /// `DescribeShareGroupOffsets`.
+    DescribeShareGroupOffsets(describe_share_group_offsets::DescribeShareGroupOffsetsResponse<'a>),
+    /// `AlterShareGroupOffsets`.
+    AlterShareGroupOffsets(alter_share_group_offsets::AlterShareGroupOffsetsResponse<'a>),
+    /// `DeleteShareGroupOffsets`.
+    DeleteShareGroupOffsets(delete_share_group_offsets::DeleteShareGroupOffsetsResponse<'a>),
 }
 
 impl<'a> AnyResponse<'a> {
@@ -1348,6 +1413,26 @@ impl<'a> AnyResponse<'a> {
                 )
                 .map(AnyResponse::ReadShareGroupStateSummary)
             }
+            ApiKey::StreamsGroupHeartbeat => {
+                streams_group_heartbeat::StreamsGroupHeartbeatResponse::decode(d, version)
+                    .map(AnyResponse::StreamsGroupHeartbeat)
+            }
+            ApiKey::StreamsGroupDescribe => {
+                streams_group_describe::StreamsGroupDescribeResponse::decode(d, version)
+                    .map(AnyResponse::StreamsGroupDescribe)
+            }
+            ApiKey::DescribeShareGroupOffsets => {
+                describe_share_group_offsets::DescribeShareGroupOffsetsResponse::decode(d, version)
+                    .map(AnyResponse::DescribeShareGroupOffsets)
+            }
+            ApiKey::AlterShareGroupOffsets => {
+                alter_share_group_offsets::AlterShareGroupOffsetsResponse::decode(d, version)
+                    .map(AnyResponse::AlterShareGroupOffsets)
+            }
+            ApiKey::DeleteShareGroupOffsets => {
+                delete_share_group_offsets::DeleteShareGroupOffsetsResponse::decode(d, version)
+                    .map(AnyResponse::DeleteShareGroupOffsets)
+            }
         }
     }
 
@@ -1442,6 +1527,11 @@ impl<'a> AnyResponse<'a> {
             AnyResponse::WriteShareGroupState(message) => message.encode(e, version),
             AnyResponse::DeleteShareGroupState(message) => message.encode(e, version),
             AnyResponse::ReadShareGroupStateSummary(message) => message.encode(e, version),
+            AnyResponse::StreamsGroupHeartbeat(message) => message.encode(e, version),
+            AnyResponse::StreamsGroupDescribe(message) => message.encode(e, version),
+            AnyResponse::DescribeShareGroupOffsets(message) => message.encode(e, version),
+            AnyResponse::AlterShareGroupOffsets(message) => message.encode(e, version),
+            AnyResponse::DeleteShareGroupOffsets(message) => message.encode(e, version),
         }
     }
 
@@ -1536,6 +1626,11 @@ impl<'a> AnyResponse<'a> {
             AnyResponse::WriteShareGroupState(_) => ApiKey::WriteShareGroupState,
             AnyResponse::DeleteShareGroupState(_) => ApiKey::DeleteShareGroupState,
             AnyResponse::ReadShareGroupStateSummary(_) => ApiKey::ReadShareGroupStateSummary,
+            AnyResponse::StreamsGroupHeartbeat(_) => ApiKey::StreamsGroupHeartbeat,
+            AnyResponse::StreamsGroupDescribe(_) => ApiKey::StreamsGroupDescribe,
+            AnyResponse::DescribeShareGroupOffsets(_) => ApiKey::DescribeShareGroupOffsets,
+            AnyResponse::AlterShareGroupOffsets(_) => ApiKey::AlterShareGroupOffsets,
+            AnyResponse::DeleteShareGroupOffsets(_) => ApiKey::DeleteShareGroupOffsets,
         }
     }
 
@@ -1729,6 +1824,21 @@ impl<'a> AnyResponse<'a> {
             }
             AnyResponse::ReadShareGroupStateSummary(message) => {
                 AnyResponse::ReadShareGroupStateSummary(message.into_owned())
+            }
+            AnyResponse::StreamsGroupHeartbeat(message) => {
+                AnyResponse::StreamsGroupHeartbeat(message.into_owned())
+            }
+            AnyResponse::StreamsGroupDescribe(message) => {
+                AnyResponse::StreamsGroupDescribe(message.into_owned())
+            }
+            AnyResponse::DescribeShareGroupOffsets(message) => {
+                AnyResponse::DescribeShareGroupOffsets(message.into_owned())
+            }
+            AnyResponse::AlterShareGroupOffsets(message) => {
+                AnyResponse::AlterShareGroupOffsets(message.into_owned())
+            }
+            AnyResponse::DeleteShareGroupOffsets(message) => {
+                AnyResponse::DeleteShareGroupOffsets(message.into_owned())
             }
         }
     }

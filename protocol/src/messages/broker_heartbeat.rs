@@ -13,23 +13,25 @@ use crate::wire::element;
 /// The request of API 63, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct BrokerHeartbeatRequest {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub broker_id: i32,
-    /// Versions 0 to 1; default -1.
+    /// Versions 0 to 2; default -1.
     pub broker_epoch: i64,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub current_metadata_offset: i64,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub want_fence: bool,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub want_shut_down: bool,
-    /// Versions 1 as tag 0.
+    /// Versions 1 to 2 as tag 0.
     pub offline_log_dirs: Vec<Uuid>,
-    /// Versions 0 to 1 as tag 10000.
+    /// Versions 2 as tag 1; nullable in 2; default null.
+    pub cordoned_log_dirs: Option<Vec<Uuid>>,
+    /// Versions 0 to 2 as tag 10000.
     pub chiplog_min_insync_replicas: i32,
-    /// Versions 0 to 1 as tag 10001.
+    /// Versions 0 to 2 as tag 10001.
     pub chiplog_log_ends: Vec<ChiplogLogEnd>,
-    /// Versions 0 to 1 as tag 10002.
+    /// Versions 0 to 2 as tag 10002.
     pub chiplog_compares_logs: bool,
 }
 
@@ -42,6 +44,7 @@ impl Default for BrokerHeartbeatRequest {
             want_fence: false,
             want_shut_down: false,
             offline_log_dirs: Vec::new(),
+            cordoned_log_dirs: None,
             chiplog_min_insync_replicas: 0,
             chiplog_log_ends: Vec::new(),
             chiplog_compares_logs: false,
@@ -55,7 +58,7 @@ impl BrokerHeartbeatRequest {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
@@ -84,6 +87,7 @@ impl BrokerHeartbeatRequest {
         let want_fence = d.bool();
         let want_shut_down = d.bool();
         let mut offline_log_dirs = Vec::new();
+        let mut cordoned_log_dirs = None;
         let mut chiplog_min_insync_replicas = 0;
         let mut chiplog_log_ends = Vec::new();
         let mut chiplog_compares_logs = false;
@@ -91,6 +95,9 @@ impl BrokerHeartbeatRequest {
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
                 0 if version >= 1 => offline_log_dirs = d.array(16, version, element::read_uuid),
+                1 if version >= 2 => {
+                    cordoned_log_dirs = d.nullable_array(16, version, element::read_uuid)
+                }
                 10000 => chiplog_min_insync_replicas = d.i32(),
                 10001 => chiplog_log_ends = d.array(37, version, ChiplogLogEnd::read),
                 10002 => chiplog_compares_logs = d.bool(),
@@ -104,6 +111,7 @@ impl BrokerHeartbeatRequest {
             want_fence,
             want_shut_down,
             offline_log_dirs,
+            cordoned_log_dirs,
             chiplog_min_insync_replicas,
             chiplog_log_ends,
             chiplog_compares_logs,
@@ -119,11 +127,23 @@ impl BrokerHeartbeatRequest {
         if version < 1 && !self.offline_log_dirs.is_empty() {
             e.not_in_version("offline_log_dirs", version);
         }
+        if version < 2 && self.cordoned_log_dirs.is_some() {
+            e.not_in_version("cordoned_log_dirs", version);
+        }
         if e.is_flexible() {
             let mut tags = e.begin_tags();
             if version >= 1 && !self.offline_log_dirs.is_empty() {
                 let tag = e.begin_tag(&mut tags, 0);
                 e.array(&self.offline_log_dirs, version, element::write_uuid);
+                e.end_tag(tag);
+            }
+            if version >= 2 && self.cordoned_log_dirs.is_some() {
+                let tag = e.begin_tag(&mut tags, 1);
+                e.nullable_array(
+                    self.cordoned_log_dirs.as_deref(),
+                    version,
+                    element::write_uuid,
+                );
                 e.end_tag(tag);
             }
             if self.chiplog_min_insync_replicas != 0 {
@@ -149,15 +169,15 @@ impl BrokerHeartbeatRequest {
 /// Part of `BrokerHeartbeatRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ChiplogLogEnd {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub topic_id: Uuid,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub partition_index: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub leader_epoch: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub last_epoch: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub end_offset: i64,
 }
 
@@ -191,15 +211,15 @@ impl ChiplogLogEnd {
 /// The response of API 63, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct BrokerHeartbeatResponse {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub throttle_time_ms: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub error_code: i16,
-    /// Versions 0 to 1; default false.
+    /// Versions 0 to 2; default false.
     pub is_caught_up: bool,
-    /// Versions 0 to 1; default true.
+    /// Versions 0 to 2; default true.
     pub is_fenced: bool,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub should_shut_down: bool,
 }
 
@@ -221,7 +241,7 @@ impl BrokerHeartbeatResponse {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {

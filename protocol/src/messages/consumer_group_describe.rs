@@ -12,12 +12,12 @@ use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 69, versions 0, flexible from 0.
+/// The request of API 69, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ConsumerGroupDescribeRequest<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub group_ids: Vec<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub include_authorized_operations: bool,
 }
 
@@ -27,7 +27,7 @@ impl<'a> ConsumerGroupDescribeRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -74,12 +74,12 @@ impl<'a> ConsumerGroupDescribeRequest<'a> {
     }
 }
 
-/// The response of API 69, versions 0, flexible from 0.
+/// The response of API 69, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ConsumerGroupDescribeResponse<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub throttle_time_ms: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub groups: Vec<DescribedGroup<'a>>,
 }
 
@@ -89,7 +89,7 @@ impl<'a> ConsumerGroupDescribeResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -155,26 +155,26 @@ impl<'a> ConsumerGroupDescribeResponse<'a> {
     }
 }
 
-/// Part of `ConsumerGroupDescribeResponse`, versions 0.
+/// Part of `ConsumerGroupDescribeResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DescribedGroup<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub error_code: i16,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub group_id: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub group_state: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub group_epoch: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub assignment_epoch: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub assignor_name: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub members: Vec<Member<'a>>,
-    /// Version 0; default -2147483648.
+    /// Versions 0 to 1; default -2147483648.
     pub authorized_operations: i32,
 }
 
@@ -267,29 +267,49 @@ impl<'a> DescribedGroup<'a> {
     }
 }
 
-/// Part of `ConsumerGroupDescribeResponse`, versions 0.
-#[derive(Clone, PartialEq, Debug, Default)]
+/// Part of `ConsumerGroupDescribeResponse`, versions 0 and up.
+#[derive(Clone, PartialEq, Debug)]
 pub struct Member<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub member_id: Cow<'a, str>,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub instance_id: Option<Cow<'a, str>>,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub rack_id: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub member_epoch: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub client_id: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub client_host: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub subscribed_topic_names: Vec<Cow<'a, str>>,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub subscribed_topic_regex: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub assignment: Assignment<'a>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub target_assignment: Assignment<'a>,
+    /// Version 1; default -1.
+    pub member_type: i8,
+}
+
+impl Default for Member<'_> {
+    fn default() -> Self {
+        Self {
+            member_id: Cow::Borrowed(""),
+            instance_id: None,
+            rack_id: None,
+            member_epoch: 0,
+            client_id: Cow::Borrowed(""),
+            client_host: Cow::Borrowed(""),
+            subscribed_topic_names: Vec::new(),
+            subscribed_topic_regex: None,
+            assignment: Assignment::default(),
+            target_assignment: Assignment::default(),
+            member_type: -1,
+        }
+    }
 }
 
 impl<'a> Member<'a> {
@@ -306,6 +326,7 @@ impl<'a> Member<'a> {
             subscribed_topic_regex: owned::nullable_string(self.subscribed_topic_regex),
             assignment: self.assignment.into_owned(),
             target_assignment: self.target_assignment.into_owned(),
+            member_type: self.member_type,
         }
     }
 
@@ -320,6 +341,7 @@ impl<'a> Member<'a> {
         let subscribed_topic_regex = d.nullable_string();
         let assignment = Assignment::read(d, version);
         let target_assignment = Assignment::read(d, version);
+        let member_type = if version >= 1 { d.i8() } else { -1 };
         d.skip_tags();
         Self {
             member_id,
@@ -332,6 +354,7 @@ impl<'a> Member<'a> {
             subscribed_topic_regex,
             assignment,
             target_assignment,
+            member_type,
         }
     }
 
@@ -347,18 +370,21 @@ impl<'a> Member<'a> {
         e.nullable_string(self.subscribed_topic_regex.as_deref());
         self.assignment.write(e, version);
         self.target_assignment.write(e, version);
+        if version >= 1 {
+            e.i8(self.member_type);
+        }
         e.no_tags();
     }
 }
 
-/// Part of `ConsumerGroupDescribeResponse`, versions 0.
+/// Part of `ConsumerGroupDescribeResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TopicPartitions<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub topic_name: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partitions: Vec<i32>,
 }
 
@@ -393,10 +419,10 @@ impl<'a> TopicPartitions<'a> {
     }
 }
 
-/// Part of `ConsumerGroupDescribeResponse`, versions 0.
+/// Part of `ConsumerGroupDescribeResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Assignment<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub topic_partitions: Vec<TopicPartitions<'a>>,
 }
 

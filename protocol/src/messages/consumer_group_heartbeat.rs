@@ -12,26 +12,28 @@ use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 68, versions 0, flexible from 0.
+/// The request of API 68, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ConsumerGroupHeartbeatRequest<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub group_id: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub member_id: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub member_epoch: i32,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub instance_id: Option<Cow<'a, str>>,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub rack_id: Option<Cow<'a, str>>,
-    /// Version 0; default -1.
+    /// Versions 0 to 1; default -1.
     pub rebalance_timeout_ms: i32,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub subscribed_topic_names: Option<Vec<Cow<'a, str>>>,
-    /// Version 0; nullable in 0; default null.
+    /// Version 1; nullable in 1; default null.
+    pub subscribed_topic_regex: Option<Cow<'a, str>>,
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub server_assignor: Option<Cow<'a, str>>,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub topic_partitions: Option<Vec<RequestTopicPartitions>>,
 }
 
@@ -45,6 +47,7 @@ impl Default for ConsumerGroupHeartbeatRequest<'_> {
             rack_id: None,
             rebalance_timeout_ms: -1,
             subscribed_topic_names: None,
+            subscribed_topic_regex: None,
             server_assignor: None,
             topic_partitions: None,
         }
@@ -57,7 +60,7 @@ impl<'a> ConsumerGroupHeartbeatRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -92,6 +95,7 @@ impl<'a> ConsumerGroupHeartbeatRequest<'a> {
                 self.subscribed_topic_names,
                 owned::string,
             ),
+            subscribed_topic_regex: owned::nullable_string(self.subscribed_topic_regex),
             server_assignor: owned::nullable_string(self.server_assignor),
             topic_partitions: self.topic_partitions,
         }
@@ -105,6 +109,11 @@ impl<'a> ConsumerGroupHeartbeatRequest<'a> {
         let rack_id = d.nullable_string();
         let rebalance_timeout_ms = d.i32();
         let subscribed_topic_names = d.nullable_array(1, version, element::read_string);
+        let subscribed_topic_regex = if version >= 1 {
+            d.nullable_string()
+        } else {
+            None
+        };
         let server_assignor = d.nullable_string();
         let topic_partitions = d.nullable_array(18, version, RequestTopicPartitions::read);
         d.skip_tags();
@@ -116,6 +125,7 @@ impl<'a> ConsumerGroupHeartbeatRequest<'a> {
             rack_id,
             rebalance_timeout_ms,
             subscribed_topic_names,
+            subscribed_topic_regex,
             server_assignor,
             topic_partitions,
         }
@@ -133,6 +143,11 @@ impl<'a> ConsumerGroupHeartbeatRequest<'a> {
             version,
             element::write_string,
         );
+        if version >= 1 {
+            e.nullable_string(self.subscribed_topic_regex.as_deref());
+        } else if self.subscribed_topic_regex.is_some() {
+            e.not_in_version("subscribed_topic_regex", version);
+        }
         e.nullable_string(self.server_assignor.as_deref());
         e.nullable_array(
             self.topic_partitions.as_deref(),
@@ -143,12 +158,12 @@ impl<'a> ConsumerGroupHeartbeatRequest<'a> {
     }
 }
 
-/// Part of `ConsumerGroupHeartbeatRequest`, versions 0.
+/// Part of `ConsumerGroupHeartbeatRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct RequestTopicPartitions {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partitions: Vec<i32>,
 }
 
@@ -170,22 +185,22 @@ impl RequestTopicPartitions {
     }
 }
 
-/// The response of API 68, versions 0, flexible from 0.
+/// The response of API 68, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ConsumerGroupHeartbeatResponse<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub throttle_time_ms: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub error_code: i16,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub member_id: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub member_epoch: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub heartbeat_interval_ms: i32,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub assignment: Option<Assignment>,
 }
 
@@ -195,7 +210,7 @@ impl<'a> ConsumerGroupHeartbeatResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -263,10 +278,10 @@ impl<'a> ConsumerGroupHeartbeatResponse<'a> {
     }
 }
 
-/// Part of `ConsumerGroupHeartbeatResponse`, versions 0.
+/// Part of `ConsumerGroupHeartbeatResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Assignment {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub topic_partitions: Vec<ResponseTopicPartitions>,
 }
 
@@ -298,12 +313,12 @@ impl Assignment {
     }
 }
 
-/// Part of `ConsumerGroupHeartbeatResponse`, versions 0.
+/// Part of `ConsumerGroupHeartbeatResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ResponseTopicPartitions {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partitions: Vec<i32>,
 }
 

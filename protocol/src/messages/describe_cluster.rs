@@ -13,10 +13,12 @@ use std::borrow::Cow;
 /// The request of API 60, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DescribeClusterRequest {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub include_cluster_authorized_operations: bool,
-    /// Version 1; default 1.
+    /// Versions 1 to 2; default 1.
     pub endpoint_type: i8,
+    /// Version 2.
+    pub include_fenced_brokers: bool,
 }
 
 impl Default for DescribeClusterRequest {
@@ -24,6 +26,7 @@ impl Default for DescribeClusterRequest {
         Self {
             include_cluster_authorized_operations: false,
             endpoint_type: 1,
+            include_fenced_brokers: false,
         }
     }
 }
@@ -34,7 +37,7 @@ impl DescribeClusterRequest {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
@@ -59,10 +62,12 @@ impl DescribeClusterRequest {
     pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let include_cluster_authorized_operations = d.bool();
         let endpoint_type = if version >= 1 { d.i8() } else { 1 };
+        let include_fenced_brokers = if version >= 2 { d.bool() } else { false };
         d.skip_tags();
         Self {
             include_cluster_authorized_operations,
             endpoint_type,
+            include_fenced_brokers,
         }
     }
 
@@ -73,6 +78,11 @@ impl DescribeClusterRequest {
         } else if self.endpoint_type != 1 {
             e.not_in_version("endpoint_type", version);
         }
+        if version >= 2 {
+            e.bool(self.include_fenced_brokers);
+        } else if self.include_fenced_brokers {
+            e.not_in_version("include_fenced_brokers", version);
+        }
         e.no_tags();
     }
 }
@@ -80,21 +90,21 @@ impl DescribeClusterRequest {
 /// The response of API 60, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DescribeClusterResponse<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub throttle_time_ms: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub error_code: i16,
-    /// Versions 0 to 1; nullable in 0 to 1; default null.
+    /// Versions 0 to 2; nullable in 0 to 2; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Version 1; default 1.
+    /// Versions 1 to 2; default 1.
     pub endpoint_type: i8,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub cluster_id: Cow<'a, str>,
-    /// Versions 0 to 1; default -1.
+    /// Versions 0 to 2; default -1.
     pub controller_id: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub brokers: Vec<DescribeClusterBroker<'a>>,
-    /// Versions 0 to 1; default -2147483648.
+    /// Versions 0 to 2; default -2147483648.
     pub cluster_authorized_operations: i32,
 }
 
@@ -119,7 +129,7 @@ impl<'a> DescribeClusterResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -226,14 +236,16 @@ impl<'a> DescribeClusterResponse<'a> {
 /// Part of `DescribeClusterResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct DescribeClusterBroker<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub broker_id: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub host: Cow<'a, str>,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub port: i32,
-    /// Versions 0 to 1; nullable in 0 to 1; default null.
+    /// Versions 0 to 2; nullable in 0 to 2; default null.
     pub rack: Option<Cow<'a, str>>,
+    /// Version 2.
+    pub is_fenced: bool,
 }
 
 impl<'a> DescribeClusterBroker<'a> {
@@ -244,29 +256,37 @@ impl<'a> DescribeClusterBroker<'a> {
             host: owned::string(self.host),
             port: self.port,
             rack: owned::nullable_string(self.rack),
+            is_fenced: self.is_fenced,
         }
     }
 
-    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let broker_id = d.i32();
         let host = d.string();
         let port = d.i32();
         let rack = d.nullable_string();
+        let is_fenced = if version >= 2 { d.bool() } else { false };
         d.skip_tags();
         Self {
             broker_id,
             host,
             port,
             rack,
+            is_fenced,
         }
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.broker_id);
         e.string(&self.host);
         e.i32(self.port);
         e.nullable_string(self.rack.as_deref());
+        if version >= 2 {
+            e.bool(self.is_fenced);
+        } else if self.is_fenced {
+            e.not_in_version("is_fenced", version);
+        }
         e.no_tags();
     }
 }

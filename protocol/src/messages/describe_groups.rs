@@ -14,9 +14,9 @@ use std::borrow::Cow;
 /// The request of API 15, versions 0 and up, flexible from 5.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct DescribeGroupsRequest<'a> {
-    /// Versions 0 to 5.
+    /// Versions 0 to 6.
     pub groups: Vec<Cow<'a, str>>,
-    /// Versions 3 to 5.
+    /// Versions 3 to 6.
     pub include_authorized_operations: bool,
 }
 
@@ -26,7 +26,7 @@ impl<'a> DescribeGroupsRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 5;
+    pub const VERSION_MAX: i16 = 6;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -80,9 +80,9 @@ impl<'a> DescribeGroupsRequest<'a> {
 /// The response of API 15, versions 0 and up, flexible from 5.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct DescribeGroupsResponse<'a> {
-    /// Versions 1 to 5.
+    /// Versions 1 to 6.
     pub throttle_time_ms: i32,
-    /// Versions 0 to 5.
+    /// Versions 0 to 6.
     pub groups: Vec<DescribedGroup<'a>>,
 }
 
@@ -92,7 +92,7 @@ impl<'a> DescribeGroupsResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 5;
+    pub const VERSION_MAX: i16 = 6;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -165,19 +165,21 @@ impl<'a> DescribeGroupsResponse<'a> {
 /// Part of `DescribeGroupsResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DescribedGroup<'a> {
-    /// Versions 0 to 5.
+    /// Versions 0 to 6.
     pub error_code: i16,
-    /// Versions 0 to 5.
+    /// Version 6; nullable in 6; default null.
+    pub error_message: Option<Cow<'a, str>>,
+    /// Versions 0 to 6.
     pub group_id: Cow<'a, str>,
-    /// Versions 0 to 5.
+    /// Versions 0 to 6.
     pub group_state: Cow<'a, str>,
-    /// Versions 0 to 5.
+    /// Versions 0 to 6.
     pub protocol_type: Cow<'a, str>,
-    /// Versions 0 to 5.
+    /// Versions 0 to 6.
     pub protocol_data: Cow<'a, str>,
-    /// Versions 0 to 5.
+    /// Versions 0 to 6.
     pub members: Vec<DescribedGroupMember<'a>>,
-    /// Versions 3 to 5; default -2147483648.
+    /// Versions 3 to 6; default -2147483648.
     pub authorized_operations: i32,
 }
 
@@ -185,6 +187,7 @@ impl Default for DescribedGroup<'_> {
     fn default() -> Self {
         Self {
             error_code: 0,
+            error_message: None,
             group_id: Cow::Borrowed(""),
             group_state: Cow::Borrowed(""),
             protocol_type: Cow::Borrowed(""),
@@ -200,6 +203,7 @@ impl<'a> DescribedGroup<'a> {
     pub fn into_owned(self) -> DescribedGroup<'static> {
         DescribedGroup {
             error_code: self.error_code,
+            error_message: owned::nullable_string(self.error_message),
             group_id: owned::string(self.group_id),
             group_state: owned::string(self.group_state),
             protocol_type: owned::string(self.protocol_type),
@@ -211,6 +215,11 @@ impl<'a> DescribedGroup<'a> {
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
+        let error_message = if version >= 6 {
+            d.nullable_string()
+        } else {
+            None
+        };
         let group_id = d.string();
         let group_state = d.string();
         let protocol_type = d.string();
@@ -220,6 +229,7 @@ impl<'a> DescribedGroup<'a> {
         d.skip_tags();
         Self {
             error_code,
+            error_message,
             group_id,
             group_state,
             protocol_type,
@@ -232,6 +242,11 @@ impl<'a> DescribedGroup<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
+        if version >= 6 {
+            e.nullable_string(self.error_message.as_deref());
+        } else if self.error_message.is_some() {
+            e.not_in_version("error_message", version);
+        }
         e.string(&self.group_id);
         e.string(&self.group_state);
         e.string(&self.protocol_type);
@@ -246,8 +261,13 @@ impl<'a> DescribedGroup<'a> {
     }
 
     /// Writes what is before the elements of `members`, of which `count` are written next.
-    pub fn begin_members(&self, e: &mut WireEncoder, _version: i16, count: usize) {
+    pub fn begin_members(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.error_code(self.error_code);
+        if version >= 6 {
+            e.nullable_string(self.error_message.as_deref());
+        } else if self.error_message.is_some() {
+            e.not_in_version("error_message", version);
+        }
         e.string(&self.group_id);
         e.string(&self.group_state);
         e.string(&self.protocol_type);
@@ -269,17 +289,17 @@ impl<'a> DescribedGroup<'a> {
 /// Part of `DescribeGroupsResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct DescribedGroupMember<'a> {
-    /// Versions 0 to 5.
+    /// Versions 0 to 6.
     pub member_id: Cow<'a, str>,
-    /// Versions 4 to 5; nullable in 4 to 5; default null.
+    /// Versions 4 to 6; nullable in 4 to 6; default null.
     pub group_instance_id: Option<Cow<'a, str>>,
-    /// Versions 0 to 5.
+    /// Versions 0 to 6.
     pub client_id: Cow<'a, str>,
-    /// Versions 0 to 5.
+    /// Versions 0 to 6.
     pub client_host: Cow<'a, str>,
-    /// Versions 0 to 5.
+    /// Versions 0 to 6.
     pub member_metadata: Cow<'a, [u8]>,
-    /// Versions 0 to 5.
+    /// Versions 0 to 6.
     pub member_assignment: Cow<'a, [u8]>,
 }
 

@@ -14,7 +14,7 @@ use std::borrow::Cow;
 /// The request of API 35, versions 0 and up, flexible from 2.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DescribeLogDirsRequest<'a> {
-    /// Versions 0 to 4; nullable in 0 to 4.
+    /// Versions 0 to 5; nullable in 0 to 5.
     pub topics: Option<Vec<DescribableLogDirTopic<'a>>>,
 }
 
@@ -32,7 +32,7 @@ impl<'a> DescribeLogDirsRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 4;
+    pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -80,9 +80,9 @@ impl<'a> DescribeLogDirsRequest<'a> {
 /// Part of `DescribeLogDirsRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct DescribableLogDirTopic<'a> {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub topic: Cow<'a, str>,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub partitions: Vec<i32>,
 }
 
@@ -112,11 +112,11 @@ impl<'a> DescribableLogDirTopic<'a> {
 /// The response of API 35, versions 0 and up, flexible from 2.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct DescribeLogDirsResponse<'a> {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub throttle_time_ms: i32,
-    /// Versions 3 to 4.
+    /// Versions 3 to 5.
     pub error_code: i16,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub results: Vec<DescribeLogDirsResult<'a>>,
 }
 
@@ -126,7 +126,7 @@ impl<'a> DescribeLogDirsResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 4;
+    pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -204,16 +204,18 @@ impl<'a> DescribeLogDirsResponse<'a> {
 /// Part of `DescribeLogDirsResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DescribeLogDirsResult<'a> {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub error_code: i16,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub log_dir: Cow<'a, str>,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub topics: Vec<DescribeLogDirsTopic<'a>>,
-    /// Version 4; default -1.
+    /// Versions 4 to 5; default -1.
     pub total_bytes: i64,
-    /// Version 4; default -1.
+    /// Versions 4 to 5; default -1.
     pub usable_bytes: i64,
+    /// Version 5; default false.
+    pub is_cordoned: bool,
 }
 
 impl Default for DescribeLogDirsResult<'_> {
@@ -224,6 +226,7 @@ impl Default for DescribeLogDirsResult<'_> {
             topics: Vec::new(),
             total_bytes: -1,
             usable_bytes: -1,
+            is_cordoned: false,
         }
     }
 }
@@ -237,6 +240,7 @@ impl<'a> DescribeLogDirsResult<'a> {
             topics: owned::array(self.topics, DescribeLogDirsTopic::into_owned),
             total_bytes: self.total_bytes,
             usable_bytes: self.usable_bytes,
+            is_cordoned: self.is_cordoned,
         }
     }
 
@@ -246,6 +250,7 @@ impl<'a> DescribeLogDirsResult<'a> {
         let topics = d.array(3, version, DescribeLogDirsTopic::read);
         let total_bytes = if version >= 4 { d.i64() } else { -1 };
         let usable_bytes = if version >= 4 { d.i64() } else { -1 };
+        let is_cordoned = if version >= 5 { d.bool() } else { false };
         d.skip_tags();
         Self {
             error_code,
@@ -253,6 +258,7 @@ impl<'a> DescribeLogDirsResult<'a> {
             topics,
             total_bytes,
             usable_bytes,
+            is_cordoned,
         }
     }
 
@@ -266,6 +272,9 @@ impl<'a> DescribeLogDirsResult<'a> {
         }
         if version >= 4 {
             e.i64(self.usable_bytes);
+        }
+        if version >= 5 {
+            e.bool(self.is_cordoned);
         }
         e.no_tags();
     }
@@ -285,6 +294,9 @@ impl<'a> DescribeLogDirsResult<'a> {
         if version >= 4 {
             e.i64(self.usable_bytes);
         }
+        if version >= 5 {
+            e.bool(self.is_cordoned);
+        }
         e.no_tags();
     }
 }
@@ -292,9 +304,9 @@ impl<'a> DescribeLogDirsResult<'a> {
 /// Part of `DescribeLogDirsResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct DescribeLogDirsTopic<'a> {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub partitions: Vec<DescribeLogDirsPartition>,
 }
 
@@ -336,13 +348,13 @@ impl<'a> DescribeLogDirsTopic<'a> {
 /// Part of `DescribeLogDirsResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct DescribeLogDirsPartition {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub partition_index: i32,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub partition_size: i64,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub offset_lag: i64,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub is_future_key: bool,
 }
 

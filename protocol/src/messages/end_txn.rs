@@ -13,13 +13,13 @@ use std::borrow::Cow;
 /// The request of API 26, versions 0 and up, flexible from 3.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct EndTxnRequest<'a> {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub transactional_id: Cow<'a, str>,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub producer_id: i64,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub producer_epoch: i16,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub committed: bool,
 }
 
@@ -29,7 +29,7 @@ impl<'a> EndTxnRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 4;
+    pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -85,12 +85,27 @@ impl<'a> EndTxnRequest<'a> {
 }
 
 /// The response of API 26, versions 0 and up, flexible from 3.
-#[derive(Clone, PartialEq, Debug, Default)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct EndTxnResponse {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub throttle_time_ms: i32,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub error_code: i16,
+    /// Version 5; default -1.
+    pub producer_id: i64,
+    /// Version 5; default -1.
+    pub producer_epoch: i16,
+}
+
+impl Default for EndTxnResponse {
+    fn default() -> Self {
+        Self {
+            throttle_time_ms: 0,
+            error_code: 0,
+            producer_id: -1,
+            producer_epoch: -1,
+        }
+    }
 }
 
 impl EndTxnResponse {
@@ -99,7 +114,7 @@ impl EndTxnResponse {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 4;
+    pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
@@ -121,20 +136,30 @@ impl EndTxnResponse {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
+        let producer_id = if version >= 5 { d.i64() } else { -1 };
+        let producer_epoch = if version >= 5 { d.i16() } else { -1 };
         d.skip_tags();
         Self {
             throttle_time_ms,
             error_code,
+            producer_id,
+            producer_epoch,
         }
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
+        if version >= 5 {
+            e.i64(self.producer_id);
+        }
+        if version >= 5 {
+            e.i16(self.producer_epoch);
+        }
         e.no_tags();
     }
 }

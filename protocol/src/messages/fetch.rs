@@ -16,29 +16,29 @@ use std::borrow::Cow;
 /// The request of API 1, versions 0 and up, flexible from 12.
 #[derive(Clone, PartialEq, Debug)]
 pub struct FetchRequest<'a> {
-    /// Versions 12 to 17 as tag 0; nullable in 12 to 17; default null.
+    /// Versions 12 to 18 as tag 0; nullable in 12 to 18; default null.
     pub cluster_id: Option<Cow<'a, str>>,
     /// Versions 0 to 14; default -1.
     pub replica_id: i32,
-    /// Versions 15 to 17 as tag 1.
+    /// Versions 15 to 18 as tag 1.
     pub replica_state: ReplicaState,
-    /// Versions 0 to 17.
+    /// Versions 0 to 18.
     pub max_wait_ms: i32,
-    /// Versions 0 to 17.
+    /// Versions 0 to 18.
     pub min_bytes: i32,
-    /// Versions 3 to 17; default 0x7fffffff.
+    /// Versions 3 to 18; default 0x7fffffff.
     pub max_bytes: i32,
-    /// Versions 4 to 17; default 0.
+    /// Versions 4 to 18; default 0.
     pub isolation_level: i8,
-    /// Versions 7 to 17; default 0.
+    /// Versions 7 to 18; default 0.
     pub session_id: i32,
-    /// Versions 7 to 17; default -1.
+    /// Versions 7 to 18; default -1.
     pub session_epoch: i32,
-    /// Versions 0 to 17.
+    /// Versions 0 to 18.
     pub topics: Vec<FetchTopic<'a>>,
-    /// Versions 7 to 17.
+    /// Versions 7 to 18.
     pub forgotten_topics_data: Vec<ForgottenTopic<'a>>,
-    /// Versions 11 to 17.
+    /// Versions 11 to 18.
     pub rack_id: Cow<'a, str>,
 }
 
@@ -67,7 +67,7 @@ impl<'a> FetchRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 17;
+    pub const VERSION_MAX: i16 = 18;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -207,9 +207,9 @@ impl<'a> FetchRequest<'a> {
 /// Part of `FetchRequest`, versions 15 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ReplicaState {
-    /// Versions 15 to 17; default -1.
+    /// Versions 15 to 18; default -1.
     pub replica_id: i32,
-    /// Versions 15 to 17; default -1.
+    /// Versions 15 to 18; default -1.
     pub replica_epoch: i64,
 }
 
@@ -245,9 +245,9 @@ impl ReplicaState {
 pub struct FetchTopic<'a> {
     /// Versions 0 to 12.
     pub topic: Cow<'a, str>,
-    /// Versions 13 to 17.
+    /// Versions 13 to 18.
     pub topic_id: Uuid,
-    /// Versions 0 to 17.
+    /// Versions 0 to 18.
     pub partitions: Vec<FetchPartition>,
 }
 
@@ -292,20 +292,22 @@ impl<'a> FetchTopic<'a> {
 /// Part of `FetchRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct FetchPartition {
-    /// Versions 0 to 17.
+    /// Versions 0 to 18.
     pub partition: i32,
-    /// Versions 9 to 17; default -1.
+    /// Versions 9 to 18; default -1.
     pub current_leader_epoch: i32,
-    /// Versions 0 to 17.
+    /// Versions 0 to 18.
     pub fetch_offset: i64,
-    /// Versions 12 to 17; default -1.
+    /// Versions 12 to 18; default -1.
     pub last_fetched_epoch: i32,
-    /// Versions 5 to 17; default -1.
+    /// Versions 5 to 18; default -1.
     pub log_start_offset: i64,
-    /// Versions 0 to 17.
+    /// Versions 0 to 18.
     pub partition_max_bytes: i32,
-    /// Versions 17 as tag 0.
+    /// Versions 17 to 18 as tag 0.
     pub replica_directory_id: Uuid,
+    /// Versions 18 as tag 1; default 9223372036854775807.
+    pub high_watermark: i64,
 }
 
 impl Default for FetchPartition {
@@ -318,6 +320,7 @@ impl Default for FetchPartition {
             log_start_offset: -1,
             partition_max_bytes: 0,
             replica_directory_id: Uuid::ZERO,
+            high_watermark: 9223372036854775807,
         }
     }
 }
@@ -331,10 +334,12 @@ impl FetchPartition {
         let log_start_offset = if version >= 5 { d.i64() } else { -1 };
         let partition_max_bytes = d.i32();
         let mut replica_directory_id = Uuid::ZERO;
+        let mut high_watermark = 9223372036854775807;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
                 0 if version >= 17 => replica_directory_id = d.uuid(),
+                1 if version >= 18 => high_watermark = d.i64(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -346,6 +351,7 @@ impl FetchPartition {
             log_start_offset,
             partition_max_bytes,
             replica_directory_id,
+            high_watermark,
         }
     }
 
@@ -371,6 +377,11 @@ impl FetchPartition {
                 e.uuid(self.replica_directory_id);
                 e.end_tag(tag);
             }
+            if version >= 18 && self.high_watermark != 9223372036854775807 {
+                let tag = e.begin_tag(&mut tags, 1);
+                e.i64(self.high_watermark);
+                e.end_tag(tag);
+            }
             e.end_tags(tags);
         }
     }
@@ -381,9 +392,9 @@ impl FetchPartition {
 pub struct ForgottenTopic<'a> {
     /// Versions 7 to 12.
     pub topic: Cow<'a, str>,
-    /// Versions 13 to 17.
+    /// Versions 13 to 18.
     pub topic_id: Uuid,
-    /// Versions 7 to 17.
+    /// Versions 7 to 18.
     pub partitions: Vec<i32>,
 }
 
@@ -433,29 +444,29 @@ pub mod in_frame {
     /// [`super::FetchRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct FetchRequest<'a> {
-        /// Versions 12 to 17 as tag 0; nullable in 12 to 17; default null.
+        /// Versions 12 to 18 as tag 0; nullable in 12 to 18; default null.
         pub cluster_id: Option<Cow<'a, str>>,
         /// Versions 0 to 14; default -1.
         pub replica_id: i32,
-        /// Versions 15 to 17 as tag 1.
+        /// Versions 15 to 18 as tag 1.
         pub replica_state: ReplicaState,
-        /// Versions 0 to 17.
+        /// Versions 0 to 18.
         pub max_wait_ms: i32,
-        /// Versions 0 to 17.
+        /// Versions 0 to 18.
         pub min_bytes: i32,
-        /// Versions 3 to 17; default 0x7fffffff.
+        /// Versions 3 to 18; default 0x7fffffff.
         pub max_bytes: i32,
-        /// Versions 4 to 17; default 0.
+        /// Versions 4 to 18; default 0.
         pub isolation_level: i8,
-        /// Versions 7 to 17; default 0.
+        /// Versions 7 to 18; default 0.
         pub session_id: i32,
-        /// Versions 7 to 17; default -1.
+        /// Versions 7 to 18; default -1.
         pub session_epoch: i32,
-        /// Versions 0 to 17.
+        /// Versions 0 to 18.
         pub topics: LazilyDecodedWireArray<'a, FetchTopic<'a>>,
-        /// Versions 7 to 17.
+        /// Versions 7 to 18.
         pub forgotten_topics_data: LazilyDecodedWireArray<'a, ForgottenTopic<'a>>,
-        /// Versions 11 to 17.
+        /// Versions 11 to 18.
         pub rack_id: Cow<'a, str>,
     }
 
@@ -523,9 +534,9 @@ pub mod in_frame {
     pub struct FetchTopic<'a> {
         /// Versions 0 to 12.
         pub topic: Cow<'a, str>,
-        /// Versions 13 to 17.
+        /// Versions 13 to 18.
         pub topic_id: Uuid,
-        /// Versions 0 to 17.
+        /// Versions 0 to 18.
         pub partitions: LazilyDecodedWireArray<'a, FetchPartition>,
     }
 
@@ -552,9 +563,9 @@ pub mod in_frame {
     pub struct ForgottenTopic<'a> {
         /// Versions 7 to 12.
         pub topic: Cow<'a, str>,
-        /// Versions 13 to 17.
+        /// Versions 13 to 18.
         pub topic_id: Uuid,
-        /// Versions 7 to 17.
+        /// Versions 7 to 18.
         pub partitions: LazilyDecodedWireArray<'a, i32>,
     }
 
@@ -580,15 +591,15 @@ pub mod in_frame {
 /// The response of API 1, versions 0 and up, flexible from 12.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct FetchResponse<'a> {
-    /// Versions 1 to 17.
+    /// Versions 1 to 18.
     pub throttle_time_ms: i32,
-    /// Versions 7 to 17.
+    /// Versions 7 to 18.
     pub error_code: i16,
-    /// Versions 7 to 17; default 0.
+    /// Versions 7 to 18; default 0.
     pub session_id: i32,
-    /// Versions 0 to 17.
+    /// Versions 0 to 18.
     pub responses: Vec<FetchableTopicResponse<'a>>,
-    /// Versions 16 to 17 as tag 0.
+    /// Versions 16 to 18 as tag 0.
     pub node_endpoints: Vec<NodeEndpoint<'a>>,
 }
 
@@ -598,7 +609,7 @@ impl<'a> FetchResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 17;
+    pub const VERSION_MAX: i16 = 18;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -726,9 +737,9 @@ impl<'a> FetchResponse<'a> {
 pub struct FetchableTopicResponse<'a> {
     /// Versions 0 to 12.
     pub topic: Cow<'a, str>,
-    /// Versions 13 to 17.
+    /// Versions 13 to 18.
     pub topic_id: Uuid,
-    /// Versions 0 to 17.
+    /// Versions 0 to 18.
     pub partitions: Vec<PartitionData<'a>>,
 }
 
@@ -790,27 +801,27 @@ impl<'a> FetchableTopicResponse<'a> {
 /// Part of `FetchResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct PartitionData<'a> {
-    /// Versions 0 to 17.
+    /// Versions 0 to 18.
     pub partition_index: i32,
-    /// Versions 0 to 17.
+    /// Versions 0 to 18.
     pub error_code: i16,
-    /// Versions 0 to 17.
+    /// Versions 0 to 18.
     pub high_watermark: i64,
-    /// Versions 4 to 17; default -1.
+    /// Versions 4 to 18; default -1.
     pub last_stable_offset: i64,
-    /// Versions 5 to 17; default -1.
+    /// Versions 5 to 18; default -1.
     pub log_start_offset: i64,
-    /// Versions 12 to 17 as tag 0.
+    /// Versions 12 to 18 as tag 0.
     pub diverging_epoch: EpochEndOffset,
-    /// Versions 12 to 17 as tag 1.
+    /// Versions 12 to 18 as tag 1.
     pub current_leader: LeaderIdAndEpoch,
-    /// Versions 12 to 17 as tag 2.
+    /// Versions 12 to 18 as tag 2.
     pub snapshot_id: SnapshotId,
-    /// Versions 4 to 17; nullable in 4 to 17.
+    /// Versions 4 to 18; nullable in 4 to 18.
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
-    /// Versions 11 to 17; default -1.
+    /// Versions 11 to 18; default -1.
     pub preferred_read_replica: i32,
-    /// Versions 0 to 17; nullable in 0 to 17.
+    /// Versions 0 to 18; nullable in 0 to 18.
     pub records: Option<Records<'a>>,
 }
 
@@ -948,9 +959,9 @@ impl<'a> PartitionData<'a> {
 /// Part of `FetchResponse`, versions 12 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct EpochEndOffset {
-    /// Versions 12 to 17; default -1.
+    /// Versions 12 to 18; default -1.
     pub epoch: i32,
-    /// Versions 12 to 17; default -1.
+    /// Versions 12 to 18; default -1.
     pub end_offset: i64,
 }
 
@@ -982,9 +993,9 @@ impl EpochEndOffset {
 /// Part of `FetchResponse`, versions 12 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct LeaderIdAndEpoch {
-    /// Versions 12 to 17; default -1.
+    /// Versions 12 to 18; default -1.
     pub leader_id: i32,
-    /// Versions 12 to 17; default -1.
+    /// Versions 12 to 18; default -1.
     pub leader_epoch: i32,
 }
 
@@ -1019,9 +1030,9 @@ impl LeaderIdAndEpoch {
 /// Part of `FetchResponse`, versions 12 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct SnapshotId {
-    /// Versions 12 to 17; default -1.
+    /// Versions 12 to 18; default -1.
     pub end_offset: i64,
-    /// Versions 12 to 17; default -1.
+    /// Versions 12 to 18; default -1.
     pub epoch: i32,
 }
 
@@ -1053,9 +1064,9 @@ impl SnapshotId {
 /// Part of `FetchResponse`, versions 4 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct AbortedTransaction {
-    /// Versions 4 to 17.
+    /// Versions 4 to 18.
     pub producer_id: i64,
-    /// Versions 4 to 17.
+    /// Versions 4 to 18.
     pub first_offset: i64,
 }
 
@@ -1081,13 +1092,13 @@ impl AbortedTransaction {
 /// Part of `FetchResponse`, versions 16 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct NodeEndpoint<'a> {
-    /// Versions 16 to 17.
+    /// Versions 16 to 18.
     pub node_id: i32,
-    /// Versions 16 to 17.
+    /// Versions 16 to 18.
     pub host: Cow<'a, str>,
-    /// Versions 16 to 17.
+    /// Versions 16 to 18.
     pub port: i32,
-    /// Versions 16 to 17; nullable in 16 to 17; default null.
+    /// Versions 16 to 18; nullable in 16 to 18; default null.
     pub rack: Option<Cow<'a, str>>,
 }
 

@@ -7,12 +7,16 @@ use crate::wire::EncodeError;
 use crate::wire::Layout;
 use crate::wire::WireDecoder;
 use crate::wire::WireEncoder;
+use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 74, versions 0, flexible from 0.
+/// The request of API 74, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct ListClientMetricsResourcesRequest {}
+pub struct ListClientMetricsResourcesRequest {
+    /// Version 1.
+    pub resource_types: Vec<i8>,
+}
 
 impl ListClientMetricsResourcesRequest {
     /// The API.
@@ -20,7 +24,7 @@ impl ListClientMetricsResourcesRequest {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
@@ -42,25 +46,35 @@ impl ListClientMetricsResourcesRequest {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
+        let resource_types = if version >= 1 {
+            d.array(1, version, element::read_i8)
+        } else {
+            Vec::new()
+        };
         d.skip_tags();
-        Self {}
+        Self { resource_types }
     }
 
-    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
+        if version >= 1 {
+            e.array(&self.resource_types, version, element::write_i8);
+        } else if !self.resource_types.is_empty() {
+            e.not_in_version("resource_types", version);
+        }
         e.no_tags();
     }
 }
 
-/// The response of API 74, versions 0, flexible from 0.
+/// The response of API 74, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ListClientMetricsResourcesResponse<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub throttle_time_ms: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub error_code: i16,
-    /// Version 0.
-    pub client_metrics_resources: Vec<ClientMetricsResource<'a>>,
+    /// Versions 0 to 1.
+    pub config_resources: Vec<ConfigResource<'a>>,
 }
 
 impl<'a> ListClientMetricsResourcesResponse<'a> {
@@ -69,7 +83,7 @@ impl<'a> ListClientMetricsResourcesResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -91,11 +105,11 @@ impl<'a> ListClientMetricsResourcesResponse<'a> {
         e.status()
     }
 
-    /// Writes what is before the elements of `client_metrics_resources`, of which `count` are written next, and then
-    /// what is behind them (`end_client_metrics_resources`). The message's own are not written.
+    /// Writes what is before the elements of `config_resources`, of which `count` are written next, and then
+    /// what is behind them (`end_config_resources`). The message's own are not written.
     pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
-        self.begin_client_metrics_resources(e, version, count);
+        self.begin_config_resources(e, version, count);
     }
 
     /// The same, not borrowed from the frame.
@@ -103,22 +117,19 @@ impl<'a> ListClientMetricsResourcesResponse<'a> {
         ListClientMetricsResourcesResponse {
             throttle_time_ms: self.throttle_time_ms,
             error_code: self.error_code,
-            client_metrics_resources: owned::array(
-                self.client_metrics_resources,
-                ClientMetricsResource::into_owned,
-            ),
+            config_resources: owned::array(self.config_resources, ConfigResource::into_owned),
         }
     }
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
-        let client_metrics_resources = d.array(2, version, ClientMetricsResource::read);
+        let config_resources = d.array(2, version, ConfigResource::read);
         d.skip_tags();
         Self {
             throttle_time_ms,
             error_code,
-            client_metrics_resources,
+            config_resources,
         }
     }
 
@@ -126,51 +137,66 @@ impl<'a> ListClientMetricsResourcesResponse<'a> {
     pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
-        e.array(
-            &self.client_metrics_resources,
-            version,
-            ClientMetricsResource::write,
-        );
+        e.array(&self.config_resources, version, ConfigResource::write);
         e.no_tags();
     }
 
-    /// Writes what is before the elements of `client_metrics_resources`, of which `count` are written next.
-    pub fn begin_client_metrics_resources(&self, e: &mut WireEncoder, _version: i16, count: usize) {
+    /// Writes what is before the elements of `config_resources`, of which `count` are written next.
+    pub fn begin_config_resources(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.array_len(count);
     }
 
-    /// Writes what is behind the elements of `client_metrics_resources`.
-    pub fn end_client_metrics_resources(&self, e: &mut WireEncoder, _version: i16) {
+    /// Writes what is behind the elements of `config_resources`.
+    pub fn end_config_resources(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
 
-/// Part of `ListClientMetricsResourcesResponse`, versions 0.
-#[derive(Clone, PartialEq, Debug, Default)]
-pub struct ClientMetricsResource<'a> {
-    /// Version 0.
-    pub name: Cow<'a, str>,
+/// Part of `ListClientMetricsResourcesResponse`, versions 0 and up.
+#[derive(Clone, PartialEq, Debug)]
+pub struct ConfigResource<'a> {
+    /// Versions 0 to 1.
+    pub resource_name: Cow<'a, str>,
+    /// Version 1; default 16.
+    pub resource_type: i8,
 }
 
-impl<'a> ClientMetricsResource<'a> {
+impl Default for ConfigResource<'_> {
+    fn default() -> Self {
+        Self {
+            resource_name: Cow::Borrowed(""),
+            resource_type: 16,
+        }
+    }
+}
+
+impl<'a> ConfigResource<'a> {
     /// The same, not borrowed from the frame.
-    pub fn into_owned(self) -> ClientMetricsResource<'static> {
-        ClientMetricsResource {
-            name: owned::string(self.name),
+    pub fn into_owned(self) -> ConfigResource<'static> {
+        ConfigResource {
+            resource_name: owned::string(self.resource_name),
+            resource_type: self.resource_type,
         }
     }
 
-    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
-        let name = d.string();
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
+        let resource_name = d.string();
+        let resource_type = if version >= 1 { d.i8() } else { 16 };
         d.skip_tags();
-        Self { name }
+        Self {
+            resource_name,
+            resource_type,
+        }
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
-        e.string(&self.name);
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
+        e.string(&self.resource_name);
+        if version >= 1 {
+            e.i8(self.resource_type);
+        }
         e.no_tags();
     }
 }

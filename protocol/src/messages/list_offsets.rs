@@ -14,12 +14,14 @@ use std::borrow::Cow;
 /// The request of API 2, versions 0 and up, flexible from 6.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ListOffsetsRequest<'a> {
-    /// Versions 0 to 9.
+    /// Versions 0 to 11.
     pub replica_id: i32,
-    /// Versions 2 to 9.
+    /// Versions 2 to 11.
     pub isolation_level: i8,
-    /// Versions 0 to 9.
+    /// Versions 0 to 11.
     pub topics: Vec<ListOffsetsTopic<'a>>,
+    /// Versions 10 to 11.
+    pub timeout_ms: i32,
 }
 
 impl<'a> ListOffsetsRequest<'a> {
@@ -28,7 +30,7 @@ impl<'a> ListOffsetsRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 9;
+    pub const VERSION_MAX: i16 = 11;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -56,6 +58,7 @@ impl<'a> ListOffsetsRequest<'a> {
             replica_id: self.replica_id,
             isolation_level: self.isolation_level,
             topics: owned::array(self.topics, ListOffsetsTopic::into_owned),
+            timeout_ms: self.timeout_ms,
         }
     }
 
@@ -63,11 +66,13 @@ impl<'a> ListOffsetsRequest<'a> {
         let replica_id = d.i32();
         let isolation_level = if version >= 2 { d.i8() } else { 0 };
         let topics = d.array(3, version, ListOffsetsTopic::read);
+        let timeout_ms = if version >= 10 { d.i32() } else { 0 };
         d.skip_tags();
         Self {
             replica_id,
             isolation_level,
             topics,
+            timeout_ms,
         }
     }
 
@@ -79,6 +84,9 @@ impl<'a> ListOffsetsRequest<'a> {
             e.not_in_version("isolation_level", version);
         }
         e.array(&self.topics, version, ListOffsetsTopic::write);
+        if version >= 10 {
+            e.i32(self.timeout_ms);
+        }
         e.no_tags();
     }
 }
@@ -86,9 +94,9 @@ impl<'a> ListOffsetsRequest<'a> {
 /// Part of `ListOffsetsRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ListOffsetsTopic<'a> {
-    /// Versions 0 to 9.
+    /// Versions 0 to 11.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 9.
+    /// Versions 0 to 11.
     pub partitions: Vec<ListOffsetsPartition>,
 }
 
@@ -118,11 +126,11 @@ impl<'a> ListOffsetsTopic<'a> {
 /// Part of `ListOffsetsRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ListOffsetsPartition {
-    /// Versions 0 to 9.
+    /// Versions 0 to 11.
     pub partition_index: i32,
-    /// Versions 4 to 9; default -1.
+    /// Versions 4 to 11; default -1.
     pub current_leader_epoch: i32,
-    /// Versions 0 to 9.
+    /// Versions 0 to 11.
     pub timestamp: i64,
     /// Version 0; default 1.
     pub max_num_offsets: i32,
@@ -177,12 +185,14 @@ pub mod in_frame {
     /// [`super::ListOffsetsRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct ListOffsetsRequest<'a> {
-        /// Versions 0 to 9.
+        /// Versions 0 to 11.
         pub replica_id: i32,
-        /// Versions 2 to 9.
+        /// Versions 2 to 11.
         pub isolation_level: i8,
-        /// Versions 0 to 9.
+        /// Versions 0 to 11.
         pub topics: LazilyDecodedWireArray<'a, ListOffsetsTopic<'a>>,
+        /// Versions 10 to 11.
+        pub timeout_ms: i32,
     }
 
     impl<'a> ListOffsetsRequest<'a> {
@@ -202,11 +212,13 @@ pub mod in_frame {
             let replica_id = d.i32();
             let isolation_level = if version >= 2 { d.i8() } else { 0 };
             let topics = d.elements(3, version, ListOffsetsTopic::read);
+            let timeout_ms = if version >= 10 { d.i32() } else { 0 };
             d.skip_tags();
             Self {
                 replica_id,
                 isolation_level,
                 topics,
+                timeout_ms,
             }
         }
     }
@@ -214,9 +226,9 @@ pub mod in_frame {
     /// [`super::ListOffsetsTopic`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct ListOffsetsTopic<'a> {
-        /// Versions 0 to 9.
+        /// Versions 0 to 11.
         pub name: Cow<'a, str>,
-        /// Versions 0 to 9.
+        /// Versions 0 to 11.
         pub partitions: LazilyDecodedWireArray<'a, ListOffsetsPartition>,
     }
 
@@ -233,9 +245,9 @@ pub mod in_frame {
 /// The response of API 2, versions 0 and up, flexible from 6.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ListOffsetsResponse<'a> {
-    /// Versions 2 to 9.
+    /// Versions 2 to 11.
     pub throttle_time_ms: i32,
-    /// Versions 0 to 9.
+    /// Versions 0 to 11.
     pub topics: Vec<ListOffsetsTopicResponse<'a>>,
 }
 
@@ -245,7 +257,7 @@ impl<'a> ListOffsetsResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 9;
+    pub const VERSION_MAX: i16 = 11;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -318,9 +330,9 @@ impl<'a> ListOffsetsResponse<'a> {
 /// Part of `ListOffsetsResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ListOffsetsTopicResponse<'a> {
-    /// Versions 0 to 9.
+    /// Versions 0 to 11.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 9.
+    /// Versions 0 to 11.
     pub partitions: Vec<ListOffsetsPartitionResponse>,
 }
 
@@ -366,17 +378,17 @@ impl<'a> ListOffsetsTopicResponse<'a> {
 /// Part of `ListOffsetsResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ListOffsetsPartitionResponse {
-    /// Versions 0 to 9.
+    /// Versions 0 to 11.
     pub partition_index: i32,
-    /// Versions 0 to 9.
+    /// Versions 0 to 11.
     pub error_code: i16,
     /// Version 0.
     pub old_style_offsets: Vec<i64>,
-    /// Versions 1 to 9; default -1.
+    /// Versions 1 to 11; default -1.
     pub timestamp: i64,
-    /// Versions 1 to 9; default -1.
+    /// Versions 1 to 11; default -1.
     pub offset: i64,
-    /// Versions 4 to 9; default -1.
+    /// Versions 4 to 11; default -1.
     pub leader_epoch: i32,
 }
 

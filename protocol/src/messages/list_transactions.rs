@@ -14,12 +14,14 @@ use std::borrow::Cow;
 /// The request of API 66, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ListTransactionsRequest<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub state_filters: Vec<Cow<'a, str>>,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub producer_id_filters: Vec<i64>,
-    /// Version 1; default -1.
+    /// Versions 1 to 2; default -1.
     pub duration_filter: i64,
+    /// Version 2; nullable in 2; default null.
+    pub transactional_id_pattern: Option<Cow<'a, str>>,
 }
 
 impl Default for ListTransactionsRequest<'_> {
@@ -28,6 +30,7 @@ impl Default for ListTransactionsRequest<'_> {
             state_filters: Vec::new(),
             producer_id_filters: Vec::new(),
             duration_filter: -1,
+            transactional_id_pattern: None,
         }
     }
 }
@@ -38,7 +41,7 @@ impl<'a> ListTransactionsRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -66,6 +69,7 @@ impl<'a> ListTransactionsRequest<'a> {
             state_filters: owned::array(self.state_filters, owned::string),
             producer_id_filters: self.producer_id_filters,
             duration_filter: self.duration_filter,
+            transactional_id_pattern: owned::nullable_string(self.transactional_id_pattern),
         }
     }
 
@@ -73,11 +77,17 @@ impl<'a> ListTransactionsRequest<'a> {
         let state_filters = d.array(1, version, element::read_string);
         let producer_id_filters = d.array(8, version, element::read_i64);
         let duration_filter = if version >= 1 { d.i64() } else { -1 };
+        let transactional_id_pattern = if version >= 2 {
+            d.nullable_string()
+        } else {
+            None
+        };
         d.skip_tags();
         Self {
             state_filters,
             producer_id_filters,
             duration_filter,
+            transactional_id_pattern,
         }
     }
 
@@ -89,6 +99,11 @@ impl<'a> ListTransactionsRequest<'a> {
         } else if self.duration_filter != -1 {
             e.not_in_version("duration_filter", version);
         }
+        if version >= 2 {
+            e.nullable_string(self.transactional_id_pattern.as_deref());
+        } else if self.transactional_id_pattern.is_some() {
+            e.not_in_version("transactional_id_pattern", version);
+        }
         e.no_tags();
     }
 }
@@ -96,13 +111,13 @@ impl<'a> ListTransactionsRequest<'a> {
 /// The response of API 66, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ListTransactionsResponse<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub throttle_time_ms: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub error_code: i16,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub unknown_state_filters: Vec<Cow<'a, str>>,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub transaction_states: Vec<TransactionState<'a>>,
 }
 
@@ -112,7 +127,7 @@ impl<'a> ListTransactionsResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -191,11 +206,11 @@ impl<'a> ListTransactionsResponse<'a> {
 /// Part of `ListTransactionsResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TransactionState<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub transactional_id: Cow<'a, str>,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub producer_id: i64,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub transaction_state: Cow<'a, str>,
 }
 

@@ -15,13 +15,13 @@ use std::borrow::Cow;
 /// The request of API 3, versions 0 and up, flexible from 9.
 #[derive(Clone, PartialEq, Debug)]
 pub struct MetadataRequest<'a> {
-    /// Versions 0 to 12; nullable in 1 to 12.
+    /// Versions 0 to 13; nullable in 1 to 13.
     pub topics: Option<Vec<MetadataRequestTopic<'a>>>,
-    /// Versions 4 to 12; default true.
+    /// Versions 4 to 13; default true.
     pub allow_auto_topic_creation: bool,
     /// Versions 8 to 10.
     pub include_cluster_authorized_operations: bool,
-    /// Versions 8 to 12.
+    /// Versions 8 to 13.
     pub include_topic_authorized_operations: bool,
 }
 
@@ -42,7 +42,7 @@ impl<'a> MetadataRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 12;
+    pub const VERSION_MAX: i16 = 13;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -122,9 +122,9 @@ impl<'a> MetadataRequest<'a> {
 /// Part of `MetadataRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct MetadataRequestTopic<'a> {
-    /// Versions 10 to 12.
+    /// Versions 10 to 13.
     pub topic_id: Uuid,
-    /// Versions 0 to 12; nullable in 10 to 12.
+    /// Versions 0 to 13; nullable in 10 to 13.
     pub name: Option<Cow<'a, str>>,
 }
 
@@ -176,13 +176,13 @@ pub mod in_frame {
     /// [`super::MetadataRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct MetadataRequest<'a> {
-        /// Versions 0 to 12; nullable in 1 to 12.
+        /// Versions 0 to 13; nullable in 1 to 13.
         pub topics: Option<LazilyDecodedWireArray<'a, MetadataRequestTopic<'a>>>,
-        /// Versions 4 to 12; default true.
+        /// Versions 4 to 13; default true.
         pub allow_auto_topic_creation: bool,
         /// Versions 8 to 10.
         pub include_cluster_authorized_operations: bool,
-        /// Versions 8 to 12.
+        /// Versions 8 to 13.
         pub include_topic_authorized_operations: bool,
     }
 
@@ -225,18 +225,20 @@ pub mod in_frame {
 /// The response of API 3, versions 0 and up, flexible from 9.
 #[derive(Clone, PartialEq, Debug)]
 pub struct MetadataResponse<'a> {
-    /// Versions 3 to 12.
+    /// Versions 3 to 13.
     pub throttle_time_ms: i32,
-    /// Versions 0 to 12.
+    /// Versions 0 to 13.
     pub brokers: Vec<MetadataResponseBroker<'a>>,
-    /// Versions 2 to 12; nullable in 2 to 12; default null.
+    /// Versions 2 to 13; nullable in 2 to 13; default null.
     pub cluster_id: Option<Cow<'a, str>>,
-    /// Versions 1 to 12; default -1.
+    /// Versions 1 to 13; default -1.
     pub controller_id: i32,
-    /// Versions 0 to 12.
+    /// Versions 0 to 13.
     pub topics: Vec<MetadataResponseTopic<'a>>,
     /// Versions 8 to 10; default -2147483648.
     pub cluster_authorized_operations: i32,
+    /// Version 13.
+    pub error_code: i16,
 }
 
 impl Default for MetadataResponse<'_> {
@@ -248,6 +250,7 @@ impl Default for MetadataResponse<'_> {
             controller_id: -1,
             topics: Vec::new(),
             cluster_authorized_operations: -2147483648,
+            error_code: 0,
         }
     }
 }
@@ -258,7 +261,7 @@ impl<'a> MetadataResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 12;
+    pub const VERSION_MAX: i16 = 13;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -296,6 +299,7 @@ impl<'a> MetadataResponse<'a> {
             controller_id: self.controller_id,
             topics: owned::array(self.topics, MetadataResponseTopic::into_owned),
             cluster_authorized_operations: self.cluster_authorized_operations,
+            error_code: self.error_code,
         }
     }
 
@@ -314,6 +318,7 @@ impl<'a> MetadataResponse<'a> {
         } else {
             -2147483648
         };
+        let error_code = if version >= 13 { d.i16() } else { 0 };
         d.skip_tags();
         Self {
             throttle_time_ms,
@@ -322,6 +327,7 @@ impl<'a> MetadataResponse<'a> {
             controller_id,
             topics,
             cluster_authorized_operations,
+            error_code,
         }
     }
 
@@ -342,6 +348,9 @@ impl<'a> MetadataResponse<'a> {
             e.i32(self.cluster_authorized_operations);
         } else if self.cluster_authorized_operations != -2147483648 {
             e.not_in_version("cluster_authorized_operations", version);
+        }
+        if version >= 13 {
+            e.error_code(self.error_code);
         }
         e.no_tags();
     }
@@ -368,6 +377,9 @@ impl<'a> MetadataResponse<'a> {
         } else if self.cluster_authorized_operations != -2147483648 {
             e.not_in_version("cluster_authorized_operations", version);
         }
+        if version >= 13 {
+            e.error_code(self.error_code);
+        }
         e.no_tags();
     }
 }
@@ -375,13 +387,13 @@ impl<'a> MetadataResponse<'a> {
 /// Part of `MetadataResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct MetadataResponseBroker<'a> {
-    /// Versions 0 to 12.
+    /// Versions 0 to 13.
     pub node_id: i32,
-    /// Versions 0 to 12.
+    /// Versions 0 to 13.
     pub host: Cow<'a, str>,
-    /// Versions 0 to 12.
+    /// Versions 0 to 13.
     pub port: i32,
-    /// Versions 1 to 12; nullable in 1 to 12; default null.
+    /// Versions 1 to 13; nullable in 1 to 13; default null.
     pub rack: Option<Cow<'a, str>>,
 }
 
@@ -429,17 +441,17 @@ impl<'a> MetadataResponseBroker<'a> {
 /// Part of `MetadataResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct MetadataResponseTopic<'a> {
-    /// Versions 0 to 12.
+    /// Versions 0 to 13.
     pub error_code: i16,
-    /// Versions 0 to 12; nullable in 12.
+    /// Versions 0 to 13; nullable in 12 to 13.
     pub name: Option<Cow<'a, str>>,
-    /// Versions 10 to 12.
+    /// Versions 10 to 13.
     pub topic_id: Uuid,
-    /// Versions 1 to 12; default false.
+    /// Versions 1 to 13; default false.
     pub is_internal: bool,
-    /// Versions 0 to 12.
+    /// Versions 0 to 13.
     pub partitions: Vec<MetadataResponsePartition>,
-    /// Versions 8 to 12; default -2147483648.
+    /// Versions 8 to 13; default -2147483648.
     pub topic_authorized_operations: i32,
 }
 
@@ -542,19 +554,19 @@ impl<'a> MetadataResponseTopic<'a> {
 /// Part of `MetadataResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct MetadataResponsePartition {
-    /// Versions 0 to 12.
+    /// Versions 0 to 13.
     pub error_code: i16,
-    /// Versions 0 to 12.
+    /// Versions 0 to 13.
     pub partition_index: i32,
-    /// Versions 0 to 12.
+    /// Versions 0 to 13.
     pub leader_id: i32,
-    /// Versions 7 to 12; default -1.
+    /// Versions 7 to 13; default -1.
     pub leader_epoch: i32,
-    /// Versions 0 to 12.
+    /// Versions 0 to 13.
     pub replica_nodes: Vec<i32>,
-    /// Versions 0 to 12.
+    /// Versions 0 to 13.
     pub isr_nodes: Vec<i32>,
-    /// Versions 5 to 12.
+    /// Versions 5 to 13.
     pub offline_replicas: Vec<i32>,
 }
 

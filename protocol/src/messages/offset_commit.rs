@@ -2,6 +2,7 @@
 //! `OffsetCommitRequest`, `OffsetCommitResponse`.
 
 use crate::api::ApiKey;
+use crate::ids::Uuid;
 use crate::wire::DecodeError;
 use crate::wire::EncodeError;
 use crate::wire::Layout;
@@ -13,17 +14,17 @@ use std::borrow::Cow;
 /// The request of API 8, versions 0 and up, flexible from 8.
 #[derive(Clone, PartialEq, Debug)]
 pub struct OffsetCommitRequest<'a> {
-    /// Versions 0 to 9.
+    /// Versions 0 to 10.
     pub group_id: Cow<'a, str>,
-    /// Versions 1 to 9; default -1.
+    /// Versions 1 to 10; default -1.
     pub generation_id_or_member_epoch: i32,
-    /// Versions 1 to 9.
+    /// Versions 1 to 10.
     pub member_id: Cow<'a, str>,
-    /// Versions 7 to 9; nullable in 7 to 9; default null.
+    /// Versions 7 to 10; nullable in 7 to 10; default null.
     pub group_instance_id: Option<Cow<'a, str>>,
     /// Versions 2 to 4; default -1.
     pub retention_time_ms: i64,
-    /// Versions 0 to 9.
+    /// Versions 0 to 10.
     pub topics: Vec<OffsetCommitRequestTopic<'a>>,
 }
 
@@ -46,7 +47,7 @@ impl<'a> OffsetCommitRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 9;
+    pub const VERSION_MAX: i16 = 10;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -136,7 +137,9 @@ impl<'a> OffsetCommitRequest<'a> {
 pub struct OffsetCommitRequestTopic<'a> {
     /// Versions 0 to 9.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 9.
+    /// Version 10.
+    pub topic_id: Uuid,
+    /// Versions 0 to 10.
     pub partitions: Vec<OffsetCommitRequestPartition<'a>>,
 }
 
@@ -145,19 +148,34 @@ impl<'a> OffsetCommitRequestTopic<'a> {
     pub fn into_owned(self) -> OffsetCommitRequestTopic<'static> {
         OffsetCommitRequestTopic {
             name: owned::string(self.name),
+            topic_id: self.topic_id,
             partitions: owned::array(self.partitions, OffsetCommitRequestPartition::into_owned),
         }
     }
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
-        let name = d.string();
+        let name = if version <= 9 {
+            d.string()
+        } else {
+            Cow::Borrowed("")
+        };
+        let topic_id = if version >= 10 { d.uuid() } else { Uuid::ZERO };
         let partitions = d.array(14, version, OffsetCommitRequestPartition::read);
         d.skip_tags();
-        Self { name, partitions }
+        Self {
+            name,
+            topic_id,
+            partitions,
+        }
     }
 
     pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
-        e.string(&self.name);
+        if version <= 9 {
+            e.string(&self.name);
+        }
+        if version >= 10 {
+            e.uuid(self.topic_id);
+        }
         e.array(
             &self.partitions,
             version,
@@ -170,15 +188,15 @@ impl<'a> OffsetCommitRequestTopic<'a> {
 /// Part of `OffsetCommitRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct OffsetCommitRequestPartition<'a> {
-    /// Versions 0 to 9.
+    /// Versions 0 to 10.
     pub partition_index: i32,
-    /// Versions 0 to 9.
+    /// Versions 0 to 10.
     pub committed_offset: i64,
-    /// Versions 6 to 9; default -1.
+    /// Versions 6 to 10; default -1.
     pub committed_leader_epoch: i32,
     /// Version 1; default -1.
     pub commit_timestamp: i64,
-    /// Versions 0 to 9; nullable in 0 to 9.
+    /// Versions 0 to 10; nullable in 0 to 10.
     pub committed_metadata: Option<Cow<'a, str>>,
 }
 
@@ -241,9 +259,9 @@ impl<'a> OffsetCommitRequestPartition<'a> {
 /// The response of API 8, versions 0 and up, flexible from 8.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct OffsetCommitResponse<'a> {
-    /// Versions 3 to 9.
+    /// Versions 3 to 10.
     pub throttle_time_ms: i32,
-    /// Versions 0 to 9.
+    /// Versions 0 to 10.
     pub topics: Vec<OffsetCommitResponseTopic<'a>>,
 }
 
@@ -253,7 +271,7 @@ impl<'a> OffsetCommitResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 9;
+    pub const VERSION_MAX: i16 = 10;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -328,7 +346,9 @@ impl<'a> OffsetCommitResponse<'a> {
 pub struct OffsetCommitResponseTopic<'a> {
     /// Versions 0 to 9.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 9.
+    /// Version 10.
+    pub topic_id: Uuid,
+    /// Versions 0 to 10.
     pub partitions: Vec<OffsetCommitResponsePartition>,
 }
 
@@ -337,20 +357,35 @@ impl<'a> OffsetCommitResponseTopic<'a> {
     pub fn into_owned(self) -> OffsetCommitResponseTopic<'static> {
         OffsetCommitResponseTopic {
             name: owned::string(self.name),
+            topic_id: self.topic_id,
             partitions: self.partitions,
         }
     }
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
-        let name = d.string();
+        let name = if version <= 9 {
+            d.string()
+        } else {
+            Cow::Borrowed("")
+        };
+        let topic_id = if version >= 10 { d.uuid() } else { Uuid::ZERO };
         let partitions = d.array(6, version, OffsetCommitResponsePartition::read);
         d.skip_tags();
-        Self { name, partitions }
+        Self {
+            name,
+            topic_id,
+            partitions,
+        }
     }
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut WireEncoder, version: i16) {
-        e.string(&self.name);
+        if version <= 9 {
+            e.string(&self.name);
+        }
+        if version >= 10 {
+            e.uuid(self.topic_id);
+        }
         e.array(
             &self.partitions,
             version,
@@ -360,8 +395,13 @@ impl<'a> OffsetCommitResponseTopic<'a> {
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
-        e.string(&self.name);
+    pub fn begin_partitions(&self, e: &mut WireEncoder, version: i16, count: usize) {
+        if version <= 9 {
+            e.string(&self.name);
+        }
+        if version >= 10 {
+            e.uuid(self.topic_id);
+        }
         e.array_len(count);
     }
 
@@ -374,9 +414,9 @@ impl<'a> OffsetCommitResponseTopic<'a> {
 /// Part of `OffsetCommitResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct OffsetCommitResponsePartition {
-    /// Versions 0 to 9.
+    /// Versions 0 to 10.
     pub partition_index: i32,
-    /// Versions 0 to 9.
+    /// Versions 0 to 10.
     pub error_code: i16,
 }
 

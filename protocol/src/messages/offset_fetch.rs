@@ -2,6 +2,7 @@
 //! `OffsetFetchRequest`, `OffsetFetchResponse`.
 
 use crate::api::ApiKey;
+use crate::ids::Uuid;
 use crate::wire::DecodeError;
 use crate::wire::EncodeError;
 use crate::wire::Layout;
@@ -18,9 +19,9 @@ pub struct OffsetFetchRequest<'a> {
     pub group_id: Cow<'a, str>,
     /// Versions 0 to 7; nullable in 2 to 7.
     pub topics: Option<Vec<OffsetFetchRequestTopic<'a>>>,
-    /// Versions 8 to 9.
+    /// Versions 8 to 10.
     pub groups: Vec<OffsetFetchRequestGroup<'a>>,
-    /// Versions 7 to 9; default false.
+    /// Versions 7 to 10; default false.
     pub require_stable: bool,
 }
 
@@ -41,7 +42,7 @@ impl<'a> OffsetFetchRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 9;
+    pub const VERSION_MAX: i16 = 10;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -172,13 +173,13 @@ impl<'a> OffsetFetchRequestTopic<'a> {
 /// Part of `OffsetFetchRequest`, versions 8 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct OffsetFetchRequestGroup<'a> {
-    /// Versions 8 to 9.
+    /// Versions 8 to 10.
     pub group_id: Cow<'a, str>,
-    /// Version 9; nullable in 9; default null.
+    /// Versions 9 to 10; nullable in 9 to 10; default null.
     pub member_id: Option<Cow<'a, str>>,
-    /// Version 9; default -1.
+    /// Versions 9 to 10; default -1.
     pub member_epoch: i32,
-    /// Versions 8 to 9; nullable in 8 to 9.
+    /// Versions 8 to 10; nullable in 8 to 10.
     pub topics: Option<Vec<OffsetFetchRequestTopics<'a>>>,
 }
 
@@ -244,7 +245,9 @@ impl<'a> OffsetFetchRequestGroup<'a> {
 pub struct OffsetFetchRequestTopics<'a> {
     /// Versions 8 to 9.
     pub name: Cow<'a, str>,
-    /// Versions 8 to 9.
+    /// Version 10.
+    pub topic_id: Uuid,
+    /// Versions 8 to 10.
     pub partition_indexes: Vec<i32>,
 }
 
@@ -253,22 +256,34 @@ impl<'a> OffsetFetchRequestTopics<'a> {
     pub fn into_owned(self) -> OffsetFetchRequestTopics<'static> {
         OffsetFetchRequestTopics {
             name: owned::string(self.name),
+            topic_id: self.topic_id,
             partition_indexes: self.partition_indexes,
         }
     }
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
-        let name = d.string();
+        let name = if version <= 9 {
+            d.string()
+        } else {
+            Cow::Borrowed("")
+        };
+        let topic_id = if version >= 10 { d.uuid() } else { Uuid::ZERO };
         let partition_indexes = d.array(4, version, element::read_i32);
         d.skip_tags();
         Self {
             name,
+            topic_id,
             partition_indexes,
         }
     }
 
     pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
-        e.string(&self.name);
+        if version <= 9 {
+            e.string(&self.name);
+        }
+        if version >= 10 {
+            e.uuid(self.topic_id);
+        }
         e.array(&self.partition_indexes, version, element::write_i32);
         e.no_tags();
     }
@@ -277,13 +292,13 @@ impl<'a> OffsetFetchRequestTopics<'a> {
 /// The response of API 9, versions 0 and up, flexible from 6.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct OffsetFetchResponse<'a> {
-    /// Versions 3 to 9.
+    /// Versions 3 to 10.
     pub throttle_time_ms: i32,
     /// Versions 0 to 7.
     pub topics: Vec<OffsetFetchResponseTopic<'a>>,
     /// Versions 2 to 7; default 0.
     pub error_code: i16,
-    /// Versions 8 to 9.
+    /// Versions 8 to 10.
     pub groups: Vec<OffsetFetchResponseGroup<'a>>,
 }
 
@@ -293,7 +308,7 @@ impl<'a> OffsetFetchResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 9;
+    pub const VERSION_MAX: i16 = 10;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -524,11 +539,11 @@ impl<'a> OffsetFetchResponsePartition<'a> {
 /// Part of `OffsetFetchResponse`, versions 8 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct OffsetFetchResponseGroup<'a> {
-    /// Versions 8 to 9.
+    /// Versions 8 to 10.
     pub group_id: Cow<'a, str>,
-    /// Versions 8 to 9.
+    /// Versions 8 to 10.
     pub topics: Vec<OffsetFetchResponseTopics<'a>>,
-    /// Versions 8 to 9; default 0.
+    /// Versions 8 to 10; default 0.
     pub error_code: i16,
 }
 
@@ -580,7 +595,9 @@ impl<'a> OffsetFetchResponseGroup<'a> {
 pub struct OffsetFetchResponseTopics<'a> {
     /// Versions 8 to 9.
     pub name: Cow<'a, str>,
-    /// Versions 8 to 9.
+    /// Version 10.
+    pub topic_id: Uuid,
+    /// Versions 8 to 10.
     pub partitions: Vec<OffsetFetchResponsePartitions<'a>>,
 }
 
@@ -589,20 +606,35 @@ impl<'a> OffsetFetchResponseTopics<'a> {
     pub fn into_owned(self) -> OffsetFetchResponseTopics<'static> {
         OffsetFetchResponseTopics {
             name: owned::string(self.name),
+            topic_id: self.topic_id,
             partitions: owned::array(self.partitions, OffsetFetchResponsePartitions::into_owned),
         }
     }
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
-        let name = d.string();
+        let name = if version <= 9 {
+            d.string()
+        } else {
+            Cow::Borrowed("")
+        };
+        let topic_id = if version >= 10 { d.uuid() } else { Uuid::ZERO };
         let partitions = d.array(20, version, OffsetFetchResponsePartitions::read);
         d.skip_tags();
-        Self { name, partitions }
+        Self {
+            name,
+            topic_id,
+            partitions,
+        }
     }
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut WireEncoder, version: i16) {
-        e.string(&self.name);
+        if version <= 9 {
+            e.string(&self.name);
+        }
+        if version >= 10 {
+            e.uuid(self.topic_id);
+        }
         e.array(
             &self.partitions,
             version,
@@ -612,8 +644,13 @@ impl<'a> OffsetFetchResponseTopics<'a> {
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
-        e.string(&self.name);
+    pub fn begin_partitions(&self, e: &mut WireEncoder, version: i16, count: usize) {
+        if version <= 9 {
+            e.string(&self.name);
+        }
+        if version >= 10 {
+            e.uuid(self.topic_id);
+        }
         e.array_len(count);
     }
 
@@ -626,15 +663,15 @@ impl<'a> OffsetFetchResponseTopics<'a> {
 /// Part of `OffsetFetchResponse`, versions 8 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct OffsetFetchResponsePartitions<'a> {
-    /// Versions 8 to 9.
+    /// Versions 8 to 10.
     pub partition_index: i32,
-    /// Versions 8 to 9.
+    /// Versions 8 to 10.
     pub committed_offset: i64,
-    /// Versions 8 to 9; default -1.
+    /// Versions 8 to 10; default -1.
     pub committed_leader_epoch: i32,
-    /// Versions 8 to 9; nullable in 8 to 9.
+    /// Versions 8 to 10; nullable in 8 to 10.
     pub metadata: Option<Cow<'a, str>>,
-    /// Versions 8 to 9.
+    /// Versions 8 to 10.
     pub error_code: i16,
 }
 

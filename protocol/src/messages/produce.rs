@@ -2,6 +2,7 @@
 //! `ProduceRequest`, `ProduceResponse`.
 
 use crate::api::ApiKey;
+use crate::ids::Uuid;
 use crate::wire::DecodeError;
 use crate::wire::EncodeError;
 use crate::wire::Layout;
@@ -14,13 +15,13 @@ use std::borrow::Cow;
 /// The request of API 0, versions 0 and up, flexible from 9.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ProduceRequest<'a> {
-    /// Versions 3 to 11; nullable in 3 to 11; default null.
+    /// Versions 3 to 13; nullable in 3 to 13; default null.
     pub transactional_id: Option<Cow<'a, str>>,
-    /// Versions 0 to 11.
+    /// Versions 0 to 13.
     pub acks: i16,
-    /// Versions 0 to 11.
+    /// Versions 0 to 13.
     pub timeout_ms: i32,
-    /// Versions 0 to 11.
+    /// Versions 0 to 13.
     pub topic_data: Vec<TopicProduceData<'a>>,
 }
 
@@ -30,7 +31,7 @@ impl<'a> ProduceRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 11;
+    pub const VERSION_MAX: i16 = 13;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -96,9 +97,11 @@ impl<'a> ProduceRequest<'a> {
 /// Part of `ProduceRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TopicProduceData<'a> {
-    /// Versions 0 to 11.
+    /// Versions 0 to 12.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 11.
+    /// Version 13.
+    pub topic_id: Uuid,
+    /// Versions 0 to 13.
     pub partition_data: Vec<PartitionProduceData<'a>>,
 }
 
@@ -107,22 +110,34 @@ impl<'a> TopicProduceData<'a> {
     pub fn into_owned(self) -> TopicProduceData<'static> {
         TopicProduceData {
             name: owned::string(self.name),
+            topic_id: self.topic_id,
             partition_data: owned::array(self.partition_data, PartitionProduceData::into_owned),
         }
     }
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
-        let name = d.string();
+        let name = if version <= 12 {
+            d.string()
+        } else {
+            Cow::Borrowed("")
+        };
+        let topic_id = if version >= 13 { d.uuid() } else { Uuid::ZERO };
         let partition_data = d.array(6, version, PartitionProduceData::read);
         d.skip_tags();
         Self {
             name,
+            topic_id,
             partition_data,
         }
     }
 
     pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
-        e.string(&self.name);
+        if version <= 12 {
+            e.string(&self.name);
+        }
+        if version >= 13 {
+            e.uuid(self.topic_id);
+        }
         e.array(&self.partition_data, version, PartitionProduceData::write);
         e.no_tags();
     }
@@ -131,9 +146,9 @@ impl<'a> TopicProduceData<'a> {
 /// Part of `ProduceRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct PartitionProduceData<'a> {
-    /// Versions 0 to 11.
+    /// Versions 0 to 13.
     pub index: i32,
-    /// Versions 0 to 11; nullable in 0 to 11.
+    /// Versions 0 to 13; nullable in 0 to 13.
     pub records: Option<Records<'a>>,
 }
 
@@ -168,13 +183,13 @@ pub mod in_frame {
     /// [`super::ProduceRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct ProduceRequest<'a> {
-        /// Versions 3 to 11; nullable in 3 to 11; default null.
+        /// Versions 3 to 13; nullable in 3 to 13; default null.
         pub transactional_id: Option<Cow<'a, str>>,
-        /// Versions 0 to 11.
+        /// Versions 0 to 13.
         pub acks: i16,
-        /// Versions 0 to 11.
+        /// Versions 0 to 13.
         pub timeout_ms: i32,
-        /// Versions 0 to 11.
+        /// Versions 0 to 13.
         pub topic_data: LazilyDecodedWireArray<'a, TopicProduceData<'a>>,
     }
 
@@ -213,19 +228,27 @@ pub mod in_frame {
     /// [`super::TopicProduceData`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct TopicProduceData<'a> {
-        /// Versions 0 to 11.
+        /// Versions 0 to 12.
         pub name: Cow<'a, str>,
-        /// Versions 0 to 11.
+        /// Version 13.
+        pub topic_id: Uuid,
+        /// Versions 0 to 13.
         pub partition_data: LazilyDecodedWireArray<'a, PartitionProduceData<'a>>,
     }
 
     impl<'a> TopicProduceData<'a> {
         pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
-            let name = d.string();
+            let name = if version <= 12 {
+                d.string()
+            } else {
+                Cow::Borrowed("")
+            };
+            let topic_id = if version >= 13 { d.uuid() } else { Uuid::ZERO };
             let partition_data = d.elements(6, version, PartitionProduceData::read);
             d.skip_tags();
             Self {
                 name,
+                topic_id,
                 partition_data,
             }
         }
@@ -235,11 +258,11 @@ pub mod in_frame {
 /// The response of API 0, versions 0 and up, flexible from 9.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ProduceResponse<'a> {
-    /// Versions 0 to 11.
+    /// Versions 0 to 13.
     pub responses: Vec<TopicProduceResponse<'a>>,
-    /// Versions 1 to 11; default 0.
+    /// Versions 1 to 13; default 0.
     pub throttle_time_ms: i32,
-    /// Versions 10 to 11 as tag 0.
+    /// Versions 10 to 13 as tag 0.
     pub node_endpoints: Vec<NodeEndpoint<'a>>,
 }
 
@@ -249,7 +272,7 @@ impl<'a> ProduceResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 11;
+    pub const VERSION_MAX: i16 = 13;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -353,9 +376,11 @@ impl<'a> ProduceResponse<'a> {
 /// Part of `ProduceResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TopicProduceResponse<'a> {
-    /// Versions 0 to 11.
+    /// Versions 0 to 12.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 11.
+    /// Version 13.
+    pub topic_id: Uuid,
+    /// Versions 0 to 13.
     pub partition_responses: Vec<PartitionProduceResponse<'a>>,
 }
 
@@ -364,6 +389,7 @@ impl<'a> TopicProduceResponse<'a> {
     pub fn into_owned(self) -> TopicProduceResponse<'static> {
         TopicProduceResponse {
             name: owned::string(self.name),
+            topic_id: self.topic_id,
             partition_responses: owned::array(
                 self.partition_responses,
                 PartitionProduceResponse::into_owned,
@@ -372,18 +398,29 @@ impl<'a> TopicProduceResponse<'a> {
     }
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
-        let name = d.string();
+        let name = if version <= 12 {
+            d.string()
+        } else {
+            Cow::Borrowed("")
+        };
+        let topic_id = if version >= 13 { d.uuid() } else { Uuid::ZERO };
         let partition_responses = d.array(14, version, PartitionProduceResponse::read);
         d.skip_tags();
         Self {
             name,
+            topic_id,
             partition_responses,
         }
     }
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut WireEncoder, version: i16) {
-        e.string(&self.name);
+        if version <= 12 {
+            e.string(&self.name);
+        }
+        if version >= 13 {
+            e.uuid(self.topic_id);
+        }
         e.array(
             &self.partition_responses,
             version,
@@ -393,8 +430,13 @@ impl<'a> TopicProduceResponse<'a> {
     }
 
     /// Writes what is before the elements of `partition_responses`, of which `count` are written next.
-    pub fn begin_partition_responses(&self, e: &mut WireEncoder, _version: i16, count: usize) {
-        e.string(&self.name);
+    pub fn begin_partition_responses(&self, e: &mut WireEncoder, version: i16, count: usize) {
+        if version <= 12 {
+            e.string(&self.name);
+        }
+        if version >= 13 {
+            e.uuid(self.topic_id);
+        }
         e.array_len(count);
     }
 
@@ -407,21 +449,21 @@ impl<'a> TopicProduceResponse<'a> {
 /// Part of `ProduceResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct PartitionProduceResponse<'a> {
-    /// Versions 0 to 11.
+    /// Versions 0 to 13.
     pub index: i32,
-    /// Versions 0 to 11.
+    /// Versions 0 to 13.
     pub error_code: i16,
-    /// Versions 0 to 11.
+    /// Versions 0 to 13.
     pub base_offset: i64,
-    /// Versions 2 to 11; default -1.
+    /// Versions 2 to 13; default -1.
     pub log_append_time_ms: i64,
-    /// Versions 5 to 11; default -1.
+    /// Versions 5 to 13; default -1.
     pub log_start_offset: i64,
-    /// Versions 8 to 11.
+    /// Versions 8 to 13.
     pub record_errors: Vec<BatchIndexAndErrorMessage<'a>>,
-    /// Versions 8 to 11; nullable in 8 to 11; default null.
+    /// Versions 8 to 13; nullable in 8 to 13; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Versions 10 to 11 as tag 0.
+    /// Versions 10 to 13 as tag 0.
     pub current_leader: LeaderIdAndEpoch,
 }
 
@@ -565,9 +607,9 @@ impl<'a> PartitionProduceResponse<'a> {
 /// Part of `ProduceResponse`, versions 8 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct BatchIndexAndErrorMessage<'a> {
-    /// Versions 8 to 11.
+    /// Versions 8 to 13.
     pub batch_index: i32,
-    /// Versions 8 to 11; nullable in 8 to 11; default null.
+    /// Versions 8 to 13; nullable in 8 to 13; default null.
     pub batch_index_error_message: Option<Cow<'a, str>>,
 }
 
@@ -601,9 +643,9 @@ impl<'a> BatchIndexAndErrorMessage<'a> {
 /// Part of `ProduceResponse`, versions 10 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct LeaderIdAndEpoch {
-    /// Versions 10 to 11; default -1.
+    /// Versions 10 to 13; default -1.
     pub leader_id: i32,
-    /// Versions 10 to 11; default -1.
+    /// Versions 10 to 13; default -1.
     pub leader_epoch: i32,
 }
 
@@ -638,13 +680,13 @@ impl LeaderIdAndEpoch {
 /// Part of `ProduceResponse`, versions 10 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct NodeEndpoint<'a> {
-    /// Versions 10 to 11.
+    /// Versions 10 to 13.
     pub node_id: i32,
-    /// Versions 10 to 11.
+    /// Versions 10 to 13.
     pub host: Cow<'a, str>,
-    /// Versions 10 to 11.
+    /// Versions 10 to 13.
     pub port: i32,
-    /// Versions 10 to 11; nullable in 10 to 11; default null.
+    /// Versions 10 to 13; nullable in 10 to 13; default null.
     pub rack: Option<Cow<'a, str>>,
 }
 

@@ -11,12 +11,12 @@ use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 87, versions 0, flexible from 0.
+/// The request of API 87, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ReadShareGroupStateSummaryRequest<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub group_id: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub topics: Vec<ReadStateSummaryData>,
 }
 
@@ -26,7 +26,7 @@ impl<'a> ReadShareGroupStateSummaryRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -70,12 +70,12 @@ impl<'a> ReadShareGroupStateSummaryRequest<'a> {
     }
 }
 
-/// Part of `ReadShareGroupStateSummaryRequest`, versions 0.
+/// Part of `ReadShareGroupStateSummaryRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ReadStateSummaryData {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partitions: Vec<PartitionData>,
 }
 
@@ -97,12 +97,12 @@ impl ReadStateSummaryData {
     }
 }
 
-/// Part of `ReadShareGroupStateSummaryRequest`, versions 0.
+/// Part of `ReadShareGroupStateSummaryRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct PartitionData {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partition: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub leader_epoch: i32,
 }
 
@@ -124,10 +124,10 @@ impl PartitionData {
     }
 }
 
-/// The response of API 87, versions 0, flexible from 0.
+/// The response of API 87, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ReadShareGroupStateSummaryResponse<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub results: Vec<ReadStateSummaryResult<'a>>,
 }
 
@@ -137,7 +137,7 @@ impl<'a> ReadShareGroupStateSummaryResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -196,12 +196,12 @@ impl<'a> ReadShareGroupStateSummaryResponse<'a> {
     }
 }
 
-/// Part of `ReadShareGroupStateSummaryResponse`, versions 0.
+/// Part of `ReadShareGroupStateSummaryResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ReadStateSummaryResult<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partitions: Vec<PartitionResult<'a>>,
 }
 
@@ -216,7 +216,7 @@ impl<'a> ReadStateSummaryResult<'a> {
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_id = d.uuid();
-        let partitions = d.array(20, version, PartitionResult::read);
+        let partitions = d.array(24, version, PartitionResult::read);
         d.skip_tags();
         Self {
             topic_id,
@@ -243,19 +243,37 @@ impl<'a> ReadStateSummaryResult<'a> {
     }
 }
 
-/// Part of `ReadShareGroupStateSummaryResponse`, versions 0.
-#[derive(Clone, PartialEq, Debug, Default)]
+/// Part of `ReadShareGroupStateSummaryResponse`, versions 0 and up.
+#[derive(Clone, PartialEq, Debug)]
 pub struct PartitionResult<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partition: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub error_code: i16,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub state_epoch: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
+    pub leader_epoch: i32,
+    /// Versions 0 to 1.
     pub start_offset: i64,
+    /// Version 1; default -1.
+    pub delivery_complete_count: i32,
+}
+
+impl Default for PartitionResult<'_> {
+    fn default() -> Self {
+        Self {
+            partition: 0,
+            error_code: 0,
+            error_message: None,
+            state_epoch: 0,
+            leader_epoch: 0,
+            start_offset: 0,
+            delivery_complete_count: -1,
+        }
+    }
 }
 
 impl<'a> PartitionResult<'a> {
@@ -266,33 +284,43 @@ impl<'a> PartitionResult<'a> {
             error_code: self.error_code,
             error_message: owned::nullable_string(self.error_message),
             state_epoch: self.state_epoch,
+            leader_epoch: self.leader_epoch,
             start_offset: self.start_offset,
+            delivery_complete_count: self.delivery_complete_count,
         }
     }
 
-    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let partition = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
         let state_epoch = d.i32();
+        let leader_epoch = d.i32();
         let start_offset = d.i64();
+        let delivery_complete_count = if version >= 1 { d.i32() } else { -1 };
         d.skip_tags();
         Self {
             partition,
             error_code,
             error_message,
             state_epoch,
+            leader_epoch,
             start_offset,
+            delivery_complete_count,
         }
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.i32(self.state_epoch);
+        e.i32(self.leader_epoch);
         e.i64(self.start_offset);
+        if version >= 1 {
+            e.i32(self.delivery_complete_count);
+        }
         e.no_tags();
     }
 }

@@ -12,16 +12,18 @@ use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 79, versions 0, flexible from 0.
+/// The request of API 79, versions 1 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ShareAcknowledgeRequest<'a> {
-    /// Version 0; nullable in 0; default null.
+    /// Versions 1 to 2; nullable in 1 to 2; default null.
     pub group_id: Option<Cow<'a, str>>,
-    /// Version 0; nullable in 0.
+    /// Versions 1 to 2; nullable in 1 to 2.
     pub member_id: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub share_session_epoch: i32,
-    /// Version 0.
+    /// Version 2; default false.
+    pub is_renew_ack: bool,
+    /// Versions 1 to 2.
     pub topics: Vec<AcknowledgeTopic>,
 }
 
@@ -31,6 +33,7 @@ impl Default for ShareAcknowledgeRequest<'_> {
             group_id: None,
             member_id: Some(Cow::Borrowed("")),
             share_session_epoch: 0,
+            is_renew_ack: false,
             topics: Vec::new(),
         }
     }
@@ -40,9 +43,9 @@ impl<'a> ShareAcknowledgeRequest<'a> {
     /// The API.
     pub const KEY: ApiKey = ApiKey::ShareAcknowledge;
     /// The first version there is.
-    pub const VERSION_MIN: i16 = 0;
+    pub const VERSION_MIN: i16 = 1;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -70,6 +73,7 @@ impl<'a> ShareAcknowledgeRequest<'a> {
             group_id: owned::nullable_string(self.group_id),
             member_id: owned::nullable_string(self.member_id),
             share_session_epoch: self.share_session_epoch,
+            is_renew_ack: self.is_renew_ack,
             topics: self.topics,
         }
     }
@@ -78,12 +82,14 @@ impl<'a> ShareAcknowledgeRequest<'a> {
         let group_id = d.nullable_string();
         let member_id = d.nullable_string();
         let share_session_epoch = d.i32();
+        let is_renew_ack = if version >= 2 { d.bool() } else { false };
         let topics = d.array(18, version, AcknowledgeTopic::read);
         d.skip_tags();
         Self {
             group_id,
             member_id,
             share_session_epoch,
+            is_renew_ack,
             topics,
         }
     }
@@ -92,17 +98,22 @@ impl<'a> ShareAcknowledgeRequest<'a> {
         e.nullable_string(self.group_id.as_deref());
         e.nullable_string(self.member_id.as_deref());
         e.i32(self.share_session_epoch);
+        if version >= 2 {
+            e.bool(self.is_renew_ack);
+        } else if self.is_renew_ack {
+            e.not_in_version("is_renew_ack", version);
+        }
         e.array(&self.topics, version, AcknowledgeTopic::write);
         e.no_tags();
     }
 }
 
-/// Part of `ShareAcknowledgeRequest`, versions 0.
+/// Part of `ShareAcknowledgeRequest`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct AcknowledgeTopic {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub partitions: Vec<AcknowledgePartition>,
 }
 
@@ -124,12 +135,12 @@ impl AcknowledgeTopic {
     }
 }
 
-/// Part of `ShareAcknowledgeRequest`, versions 0.
+/// Part of `ShareAcknowledgeRequest`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct AcknowledgePartition {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub partition_index: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub acknowledgement_batches: Vec<AcknowledgementBatch>,
 }
 
@@ -155,14 +166,14 @@ impl AcknowledgePartition {
     }
 }
 
-/// Part of `ShareAcknowledgeRequest`, versions 0.
+/// Part of `ShareAcknowledgeRequest`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct AcknowledgementBatch {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub first_offset: i64,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub last_offset: i64,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub acknowledge_types: Vec<i8>,
 }
 
@@ -187,18 +198,20 @@ impl AcknowledgementBatch {
     }
 }
 
-/// The response of API 79, versions 0, flexible from 0.
+/// The response of API 79, versions 1 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ShareAcknowledgeResponse<'a> {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub throttle_time_ms: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub error_code: i16,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 1 to 2; nullable in 1 to 2; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Version 2.
+    pub acquisition_lock_timeout_ms: i32,
+    /// Versions 1 to 2.
     pub responses: Vec<ShareAcknowledgeTopicResponse<'a>>,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub node_endpoints: Vec<NodeEndpoint<'a>>,
 }
 
@@ -206,9 +219,9 @@ impl<'a> ShareAcknowledgeResponse<'a> {
     /// The API.
     pub const KEY: ApiKey = ApiKey::ShareAcknowledge;
     /// The first version there is.
-    pub const VERSION_MIN: i16 = 0;
+    pub const VERSION_MIN: i16 = 1;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -243,6 +256,7 @@ impl<'a> ShareAcknowledgeResponse<'a> {
             throttle_time_ms: self.throttle_time_ms,
             error_code: self.error_code,
             error_message: owned::nullable_string(self.error_message),
+            acquisition_lock_timeout_ms: self.acquisition_lock_timeout_ms,
             responses: owned::array(self.responses, ShareAcknowledgeTopicResponse::into_owned),
             node_endpoints: owned::array(self.node_endpoints, NodeEndpoint::into_owned),
         }
@@ -252,6 +266,7 @@ impl<'a> ShareAcknowledgeResponse<'a> {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
+        let acquisition_lock_timeout_ms = if version >= 2 { d.i32() } else { 0 };
         let responses = d.array(18, version, ShareAcknowledgeTopicResponse::read);
         let node_endpoints = d.array(11, version, NodeEndpoint::read);
         d.skip_tags();
@@ -259,6 +274,7 @@ impl<'a> ShareAcknowledgeResponse<'a> {
             throttle_time_ms,
             error_code,
             error_message,
+            acquisition_lock_timeout_ms,
             responses,
             node_endpoints,
         }
@@ -269,6 +285,9 @@ impl<'a> ShareAcknowledgeResponse<'a> {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
+        if version >= 2 {
+            e.i32(self.acquisition_lock_timeout_ms);
+        }
         e.array(
             &self.responses,
             version,
@@ -283,6 +302,9 @@ impl<'a> ShareAcknowledgeResponse<'a> {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
+        if version >= 2 {
+            e.i32(self.acquisition_lock_timeout_ms);
+        }
         e.array(
             &self.responses,
             version,
@@ -297,12 +319,12 @@ impl<'a> ShareAcknowledgeResponse<'a> {
     }
 }
 
-/// Part of `ShareAcknowledgeResponse`, versions 0.
+/// Part of `ShareAcknowledgeResponse`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ShareAcknowledgeTopicResponse<'a> {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub partitions: Vec<PartitionData<'a>>,
 }
 
@@ -344,16 +366,16 @@ impl<'a> ShareAcknowledgeTopicResponse<'a> {
     }
 }
 
-/// Part of `ShareAcknowledgeResponse`, versions 0.
+/// Part of `ShareAcknowledgeResponse`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct PartitionData<'a> {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub partition_index: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub error_code: i16,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 1 to 2; nullable in 1 to 2; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub current_leader: LeaderIdAndEpoch,
 }
 
@@ -392,12 +414,12 @@ impl<'a> PartitionData<'a> {
     }
 }
 
-/// Part of `ShareAcknowledgeResponse`, versions 0.
+/// Part of `ShareAcknowledgeResponse`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct LeaderIdAndEpoch {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub leader_id: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub leader_epoch: i32,
 }
 
@@ -420,16 +442,16 @@ impl LeaderIdAndEpoch {
     }
 }
 
-/// Part of `ShareAcknowledgeResponse`, versions 0.
+/// Part of `ShareAcknowledgeResponse`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct NodeEndpoint<'a> {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub node_id: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub host: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub port: i32,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 1 to 2; nullable in 1 to 2; default null.
     pub rack: Option<Cow<'a, str>>,
 }
 

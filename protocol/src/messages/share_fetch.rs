@@ -13,24 +13,32 @@ use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 78, versions 0, flexible from 0.
+/// The request of API 78, versions 1 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ShareFetchRequest<'a> {
-    /// Version 0; nullable in 0; default null.
+    /// Versions 1 to 2; nullable in 1 to 2; default null.
     pub group_id: Option<Cow<'a, str>>,
-    /// Version 0; nullable in 0.
+    /// Versions 1 to 2; nullable in 1 to 2.
     pub member_id: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub share_session_epoch: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub max_wait_ms: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub min_bytes: i32,
-    /// Version 0; default 0x7fffffff.
+    /// Versions 1 to 2; default 0x7fffffff.
     pub max_bytes: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
+    pub max_records: i32,
+    /// Versions 1 to 2.
+    pub batch_size: i32,
+    /// Version 2; default 0.
+    pub share_acquire_mode: i8,
+    /// Version 2; default false.
+    pub is_renew_ack: bool,
+    /// Versions 1 to 2.
     pub topics: Vec<FetchTopic>,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub forgotten_topics_data: Vec<ForgottenTopic>,
 }
 
@@ -43,6 +51,10 @@ impl Default for ShareFetchRequest<'_> {
             max_wait_ms: 0,
             min_bytes: 0,
             max_bytes: 0x7fffffff,
+            max_records: 0,
+            batch_size: 0,
+            share_acquire_mode: 0,
+            is_renew_ack: false,
             topics: Vec::new(),
             forgotten_topics_data: Vec::new(),
         }
@@ -53,9 +65,9 @@ impl<'a> ShareFetchRequest<'a> {
     /// The API.
     pub const KEY: ApiKey = ApiKey::ShareFetch;
     /// The first version there is.
-    pub const VERSION_MIN: i16 = 0;
+    pub const VERSION_MIN: i16 = 1;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -86,6 +98,10 @@ impl<'a> ShareFetchRequest<'a> {
             max_wait_ms: self.max_wait_ms,
             min_bytes: self.min_bytes,
             max_bytes: self.max_bytes,
+            max_records: self.max_records,
+            batch_size: self.batch_size,
+            share_acquire_mode: self.share_acquire_mode,
+            is_renew_ack: self.is_renew_ack,
             topics: self.topics,
             forgotten_topics_data: self.forgotten_topics_data,
         }
@@ -98,6 +114,10 @@ impl<'a> ShareFetchRequest<'a> {
         let max_wait_ms = d.i32();
         let min_bytes = d.i32();
         let max_bytes = d.i32();
+        let max_records = d.i32();
+        let batch_size = d.i32();
+        let share_acquire_mode = if version >= 2 { d.i8() } else { 0 };
+        let is_renew_ack = if version >= 2 { d.bool() } else { false };
         let topics = d.array(18, version, FetchTopic::read);
         let forgotten_topics_data = d.array(18, version, ForgottenTopic::read);
         d.skip_tags();
@@ -108,6 +128,10 @@ impl<'a> ShareFetchRequest<'a> {
             max_wait_ms,
             min_bytes,
             max_bytes,
+            max_records,
+            batch_size,
+            share_acquire_mode,
+            is_renew_ack,
             topics,
             forgotten_topics_data,
         }
@@ -120,25 +144,35 @@ impl<'a> ShareFetchRequest<'a> {
         e.i32(self.max_wait_ms);
         e.i32(self.min_bytes);
         e.i32(self.max_bytes);
+        e.i32(self.max_records);
+        e.i32(self.batch_size);
+        if version >= 2 {
+            e.i8(self.share_acquire_mode);
+        }
+        if version >= 2 {
+            e.bool(self.is_renew_ack);
+        } else if self.is_renew_ack {
+            e.not_in_version("is_renew_ack", version);
+        }
         e.array(&self.topics, version, FetchTopic::write);
         e.array(&self.forgotten_topics_data, version, ForgottenTopic::write);
         e.no_tags();
     }
 }
 
-/// Part of `ShareFetchRequest`, versions 0.
+/// Part of `ShareFetchRequest`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct FetchTopic {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub partitions: Vec<FetchPartition>,
 }
 
 impl FetchTopic {
     pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let topic_id = d.uuid();
-        let partitions = d.array(10, version, FetchPartition::read);
+        let partitions = d.array(6, version, FetchPartition::read);
         d.skip_tags();
         Self {
             topic_id,
@@ -153,33 +187,28 @@ impl FetchTopic {
     }
 }
 
-/// Part of `ShareFetchRequest`, versions 0.
+/// Part of `ShareFetchRequest`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct FetchPartition {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub partition_index: i32,
-    /// Version 0.
-    pub partition_max_bytes: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub acknowledgement_batches: Vec<AcknowledgementBatch>,
 }
 
 impl FetchPartition {
     pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let partition_index = d.i32();
-        let partition_max_bytes = d.i32();
         let acknowledgement_batches = d.array(18, version, AcknowledgementBatch::read);
         d.skip_tags();
         Self {
             partition_index,
-            partition_max_bytes,
             acknowledgement_batches,
         }
     }
 
     pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
-        e.i32(self.partition_max_bytes);
         e.array(
             &self.acknowledgement_batches,
             version,
@@ -189,14 +218,14 @@ impl FetchPartition {
     }
 }
 
-/// Part of `ShareFetchRequest`, versions 0.
+/// Part of `ShareFetchRequest`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct AcknowledgementBatch {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub first_offset: i64,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub last_offset: i64,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub acknowledge_types: Vec<i8>,
 }
 
@@ -221,12 +250,12 @@ impl AcknowledgementBatch {
     }
 }
 
-/// Part of `ShareFetchRequest`, versions 0.
+/// Part of `ShareFetchRequest`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ForgottenTopic {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub partitions: Vec<i32>,
 }
 
@@ -248,18 +277,20 @@ impl ForgottenTopic {
     }
 }
 
-/// The response of API 78, versions 0, flexible from 0.
+/// The response of API 78, versions 1 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ShareFetchResponse<'a> {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub throttle_time_ms: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub error_code: i16,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 1 to 2; nullable in 1 to 2; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 1 to 2.
+    pub acquisition_lock_timeout_ms: i32,
+    /// Versions 1 to 2.
     pub responses: Vec<ShareFetchableTopicResponse<'a>>,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub node_endpoints: Vec<NodeEndpoint<'a>>,
 }
 
@@ -267,9 +298,9 @@ impl<'a> ShareFetchResponse<'a> {
     /// The API.
     pub const KEY: ApiKey = ApiKey::ShareFetch;
     /// The first version there is.
-    pub const VERSION_MIN: i16 = 0;
+    pub const VERSION_MIN: i16 = 1;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -304,6 +335,7 @@ impl<'a> ShareFetchResponse<'a> {
             throttle_time_ms: self.throttle_time_ms,
             error_code: self.error_code,
             error_message: owned::nullable_string(self.error_message),
+            acquisition_lock_timeout_ms: self.acquisition_lock_timeout_ms,
             responses: owned::array(self.responses, ShareFetchableTopicResponse::into_owned),
             node_endpoints: owned::array(self.node_endpoints, NodeEndpoint::into_owned),
         }
@@ -313,6 +345,7 @@ impl<'a> ShareFetchResponse<'a> {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
+        let acquisition_lock_timeout_ms = d.i32();
         let responses = d.array(18, version, ShareFetchableTopicResponse::read);
         let node_endpoints = d.array(11, version, NodeEndpoint::read);
         d.skip_tags();
@@ -320,6 +353,7 @@ impl<'a> ShareFetchResponse<'a> {
             throttle_time_ms,
             error_code,
             error_message,
+            acquisition_lock_timeout_ms,
             responses,
             node_endpoints,
         }
@@ -330,6 +364,7 @@ impl<'a> ShareFetchResponse<'a> {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
+        e.i32(self.acquisition_lock_timeout_ms);
         e.array(&self.responses, version, ShareFetchableTopicResponse::write);
         e.array(&self.node_endpoints, version, NodeEndpoint::write);
         e.no_tags();
@@ -340,6 +375,7 @@ impl<'a> ShareFetchResponse<'a> {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
+        e.i32(self.acquisition_lock_timeout_ms);
         e.array(&self.responses, version, ShareFetchableTopicResponse::write);
         e.array_len(count);
     }
@@ -350,12 +386,12 @@ impl<'a> ShareFetchResponse<'a> {
     }
 }
 
-/// Part of `ShareFetchResponse`, versions 0.
+/// Part of `ShareFetchResponse`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ShareFetchableTopicResponse<'a> {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub partitions: Vec<PartitionData<'a>>,
 }
 
@@ -397,24 +433,24 @@ impl<'a> ShareFetchableTopicResponse<'a> {
     }
 }
 
-/// Part of `ShareFetchResponse`, versions 0.
+/// Part of `ShareFetchResponse`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct PartitionData<'a> {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub partition_index: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub error_code: i16,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 1 to 2; nullable in 1 to 2; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub acknowledge_error_code: i16,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 1 to 2; nullable in 1 to 2; default null.
     pub acknowledge_error_message: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub current_leader: LeaderIdAndEpoch,
-    /// Version 0; nullable in 0.
+    /// Versions 1 to 2.
     pub records: Option<Records<'a>>,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub acquired_records: Vec<AcquiredRecords>,
 }
 
@@ -441,6 +477,9 @@ impl<'a> PartitionData<'a> {
         let acknowledge_error_message = d.nullable_string();
         let current_leader = LeaderIdAndEpoch::read(d, version);
         let records = d.records();
+        if records.is_none() {
+            d.refuse_null();
+        }
         let acquired_records = d.array(19, version, AcquiredRecords::read);
         d.skip_tags();
         Self {
@@ -463,7 +502,10 @@ impl<'a> PartitionData<'a> {
         e.error_code(self.acknowledge_error_code);
         e.nullable_string(self.acknowledge_error_message.as_deref());
         self.current_leader.write(e, version);
-        e.records(self.records.as_ref());
+        match &self.records {
+            Some(value) => e.records(Some(value)),
+            None => e.unexpected_null("records", version),
+        };
         e.array(&self.acquired_records, version, AcquiredRecords::write);
         e.no_tags();
     }
@@ -476,7 +518,10 @@ impl<'a> PartitionData<'a> {
         e.error_code(self.acknowledge_error_code);
         e.nullable_string(self.acknowledge_error_message.as_deref());
         self.current_leader.write(e, version);
-        e.records(self.records.as_ref());
+        match &self.records {
+            Some(value) => e.records(Some(value)),
+            None => e.unexpected_null("records", version),
+        };
         e.array_len(count);
     }
 
@@ -486,12 +531,12 @@ impl<'a> PartitionData<'a> {
     }
 }
 
-/// Part of `ShareFetchResponse`, versions 0.
+/// Part of `ShareFetchResponse`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct LeaderIdAndEpoch {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub leader_id: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub leader_epoch: i32,
 }
 
@@ -514,14 +559,14 @@ impl LeaderIdAndEpoch {
     }
 }
 
-/// Part of `ShareFetchResponse`, versions 0.
+/// Part of `ShareFetchResponse`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct AcquiredRecords {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub first_offset: i64,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub last_offset: i64,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub delivery_count: i16,
 }
 
@@ -547,16 +592,16 @@ impl AcquiredRecords {
     }
 }
 
-/// Part of `ShareFetchResponse`, versions 0.
+/// Part of `ShareFetchResponse`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct NodeEndpoint<'a> {
-    /// Version 0.
+    /// Versions 1 to 2.
     pub node_id: i32,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub host: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 1 to 2.
     pub port: i32,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 1 to 2; nullable in 1 to 2; default null.
     pub rack: Option<Cow<'a, str>>,
 }
 

@@ -12,12 +12,12 @@ use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 77, versions 0, flexible from 0.
+/// The request of API 77, versions 1, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ShareGroupDescribeRequest<'a> {
-    /// Version 0.
+    /// Version 1.
     pub group_ids: Vec<Cow<'a, str>>,
-    /// Version 0.
+    /// Version 1.
     pub include_authorized_operations: bool,
 }
 
@@ -25,9 +25,9 @@ impl<'a> ShareGroupDescribeRequest<'a> {
     /// The API.
     pub const KEY: ApiKey = ApiKey::ShareGroupDescribe;
     /// The first version there is.
-    pub const VERSION_MIN: i16 = 0;
+    pub const VERSION_MIN: i16 = 1;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -74,12 +74,12 @@ impl<'a> ShareGroupDescribeRequest<'a> {
     }
 }
 
-/// The response of API 77, versions 0, flexible from 0.
+/// The response of API 77, versions 1, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ShareGroupDescribeResponse<'a> {
-    /// Version 0.
+    /// Version 1.
     pub throttle_time_ms: i32,
-    /// Version 0.
+    /// Version 1.
     pub groups: Vec<DescribedGroup<'a>>,
 }
 
@@ -87,9 +87,9 @@ impl<'a> ShareGroupDescribeResponse<'a> {
     /// The API.
     pub const KEY: ApiKey = ApiKey::ShareGroupDescribe;
     /// The first version there is.
-    pub const VERSION_MIN: i16 = 0;
+    pub const VERSION_MIN: i16 = 1;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -155,26 +155,26 @@ impl<'a> ShareGroupDescribeResponse<'a> {
     }
 }
 
-/// Part of `ShareGroupDescribeResponse`, versions 0.
+/// Part of `ShareGroupDescribeResponse`, versions 1.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DescribedGroup<'a> {
-    /// Version 0.
+    /// Version 1.
     pub error_code: i16,
-    /// Version 0; nullable in 0; default null.
+    /// Version 1; nullable in 1; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Version 1.
     pub group_id: Cow<'a, str>,
-    /// Version 0.
+    /// Version 1.
     pub group_state: Cow<'a, str>,
-    /// Version 0.
+    /// Version 1.
     pub group_epoch: i32,
-    /// Version 0.
+    /// Version 1.
     pub assignment_epoch: i32,
-    /// Version 0.
+    /// Version 1.
     pub assignor_name: Cow<'a, str>,
-    /// Version 0.
+    /// Version 1.
     pub members: Vec<Member<'a>>,
-    /// Version 0; default -2147483648.
+    /// Version 1; default -2147483648.
     pub authorized_operations: i32,
 }
 
@@ -267,22 +267,22 @@ impl<'a> DescribedGroup<'a> {
     }
 }
 
-/// Part of `ShareGroupDescribeResponse`, versions 0.
+/// Part of `ShareGroupDescribeResponse`, versions 1.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Member<'a> {
-    /// Version 0.
+    /// Version 1.
     pub member_id: Cow<'a, str>,
-    /// Version 0; nullable in 0; default null.
+    /// Version 1; nullable in 1; default null.
     pub rack_id: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Version 1.
     pub member_epoch: i32,
-    /// Version 0.
+    /// Version 1.
     pub client_id: Cow<'a, str>,
-    /// Version 0.
+    /// Version 1.
     pub client_host: Cow<'a, str>,
-    /// Version 0.
+    /// Version 1.
     pub subscribed_topic_names: Vec<Cow<'a, str>>,
-    /// Version 0.
+    /// Version 1.
     pub assignment: Assignment<'a>,
 }
 
@@ -333,14 +333,14 @@ impl<'a> Member<'a> {
     }
 }
 
-/// Part of `ShareGroupDescribeResponse`, versions 0.
+/// Part of `ShareGroupDescribeResponse`, versions 1.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TopicPartitions<'a> {
-    /// Version 0.
+    /// Version 1.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Version 1.
     pub topic_name: Cow<'a, str>,
-    /// Version 0.
+    /// Version 1.
     pub partitions: Vec<i32>,
 }
 
@@ -375,10 +375,10 @@ impl<'a> TopicPartitions<'a> {
     }
 }
 
-/// Part of `ShareGroupDescribeResponse`, versions 0.
+/// Part of `ShareGroupDescribeResponse`, versions 1.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Assignment<'a> {
-    /// Version 0.
+    /// Version 1.
     pub topic_partitions: Vec<TopicPartitions<'a>>,
 }
 

@@ -12,18 +12,18 @@ use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 76, versions 0, flexible from 0.
+/// The request of API 76, versions 1, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ShareGroupHeartbeatRequest<'a> {
-    /// Version 0.
+    /// Version 1.
     pub group_id: Cow<'a, str>,
-    /// Version 0.
+    /// Version 1.
     pub member_id: Cow<'a, str>,
-    /// Version 0.
+    /// Version 1.
     pub member_epoch: i32,
-    /// Version 0; nullable in 0; default null.
+    /// Version 1; nullable in 1; default null.
     pub rack_id: Option<Cow<'a, str>>,
-    /// Version 0; nullable in 0; default null.
+    /// Version 1; nullable in 1; default null.
     pub subscribed_topic_names: Option<Vec<Cow<'a, str>>>,
 }
 
@@ -31,9 +31,9 @@ impl<'a> ShareGroupHeartbeatRequest<'a> {
     /// The API.
     pub const KEY: ApiKey = ApiKey::ShareGroupHeartbeat;
     /// The first version there is.
-    pub const VERSION_MIN: i16 = 0;
+    pub const VERSION_MIN: i16 = 1;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -99,22 +99,22 @@ impl<'a> ShareGroupHeartbeatRequest<'a> {
     }
 }
 
-/// The response of API 76, versions 0, flexible from 0.
+/// The response of API 76, versions 1, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ShareGroupHeartbeatResponse<'a> {
-    /// Version 0.
+    /// Version 1.
     pub throttle_time_ms: i32,
-    /// Version 0.
+    /// Version 1.
     pub error_code: i16,
-    /// Version 0; nullable in 0; default null.
+    /// Version 1; nullable in 1; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Version 0; nullable in 0; default null.
+    /// Version 1; nullable in 1; default null.
     pub member_id: Option<Cow<'a, str>>,
-    /// Version 0.
+    /// Version 1.
     pub member_epoch: i32,
-    /// Version 0.
+    /// Version 1.
     pub heartbeat_interval_ms: i32,
-    /// Version 0; nullable in 0; default null.
+    /// Version 1; nullable in 1; default null.
     pub assignment: Option<Assignment>,
 }
 
@@ -122,9 +122,9 @@ impl<'a> ShareGroupHeartbeatResponse<'a> {
     /// The API.
     pub const KEY: ApiKey = ApiKey::ShareGroupHeartbeat;
     /// The first version there is.
-    pub const VERSION_MIN: i16 = 0;
+    pub const VERSION_MIN: i16 = 1;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -192,10 +192,10 @@ impl<'a> ShareGroupHeartbeatResponse<'a> {
     }
 }
 
-/// Part of `ShareGroupHeartbeatResponse`, versions 0.
+/// Part of `ShareGroupHeartbeatResponse`, versions 1.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Assignment {
-    /// Version 0.
+    /// Version 1.
     pub topic_partitions: Vec<TopicPartitions>,
 }
 
@@ -223,12 +223,12 @@ impl Assignment {
     }
 }
 
-/// Part of `ShareGroupHeartbeatResponse`, versions 0.
+/// Part of `ShareGroupHeartbeatResponse`, versions 1.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TopicPartitions {
-    /// Version 0.
+    /// Version 1.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Version 1.
     pub partitions: Vec<i32>,
 }
 

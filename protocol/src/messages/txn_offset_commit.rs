@@ -13,21 +13,21 @@ use std::borrow::Cow;
 /// The request of API 28, versions 0 and up, flexible from 3.
 #[derive(Clone, PartialEq, Debug)]
 pub struct TxnOffsetCommitRequest<'a> {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub transactional_id: Cow<'a, str>,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub group_id: Cow<'a, str>,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub producer_id: i64,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub producer_epoch: i16,
-    /// Versions 3 to 4; default -1.
+    /// Versions 3 to 5; default -1.
     pub generation_id: i32,
-    /// Versions 3 to 4.
+    /// Versions 3 to 5.
     pub member_id: Cow<'a, str>,
-    /// Versions 3 to 4; nullable in 3 to 4; default null.
+    /// Versions 3 to 5; nullable in 3 to 5; default null.
     pub group_instance_id: Option<Cow<'a, str>>,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub topics: Vec<TxnOffsetCommitRequestTopic<'a>>,
 }
 
@@ -52,7 +52,7 @@ impl<'a> TxnOffsetCommitRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 4;
+    pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -146,9 +146,9 @@ impl<'a> TxnOffsetCommitRequest<'a> {
 /// Part of `TxnOffsetCommitRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TxnOffsetCommitRequestTopic<'a> {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub partitions: Vec<TxnOffsetCommitRequestPartition<'a>>,
 }
 
@@ -182,13 +182,13 @@ impl<'a> TxnOffsetCommitRequestTopic<'a> {
 /// Part of `TxnOffsetCommitRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct TxnOffsetCommitRequestPartition<'a> {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub partition_index: i32,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub committed_offset: i64,
-    /// Versions 2 to 4; default -1.
+    /// Versions 2 to 5; default -1.
     pub committed_leader_epoch: i32,
-    /// Versions 0 to 4; nullable in 0 to 4.
+    /// Versions 0 to 5; nullable in 0 to 5.
     pub committed_metadata: Option<Cow<'a, str>>,
 }
 
@@ -242,9 +242,9 @@ impl<'a> TxnOffsetCommitRequestPartition<'a> {
 /// The response of API 28, versions 0 and up, flexible from 3.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TxnOffsetCommitResponse<'a> {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub throttle_time_ms: i32,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub topics: Vec<TxnOffsetCommitResponseTopic<'a>>,
 }
 
@@ -254,7 +254,7 @@ impl<'a> TxnOffsetCommitResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 4;
+    pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -323,9 +323,9 @@ impl<'a> TxnOffsetCommitResponse<'a> {
 /// Part of `TxnOffsetCommitResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TxnOffsetCommitResponseTopic<'a> {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub partitions: Vec<TxnOffsetCommitResponsePartition>,
 }
 
@@ -371,9 +371,9 @@ impl<'a> TxnOffsetCommitResponseTopic<'a> {
 /// Part of `TxnOffsetCommitResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TxnOffsetCommitResponsePartition {
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub partition_index: i32,
-    /// Versions 0 to 4.
+    /// Versions 0 to 5.
     pub error_code: i16,
 }
 

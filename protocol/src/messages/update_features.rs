@@ -13,11 +13,11 @@ use std::borrow::Cow;
 /// The request of API 57, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct UpdateFeaturesRequest<'a> {
-    /// Versions 0 to 1; default 60000.
+    /// Versions 0 to 2; default 60000.
     pub timeout_ms: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub feature_updates: Vec<FeatureUpdateKey<'a>>,
-    /// Version 1; default false.
+    /// Versions 1 to 2; default false.
     pub validate_only: bool,
 }
 
@@ -37,7 +37,7 @@ impl<'a> UpdateFeaturesRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -95,13 +95,13 @@ impl<'a> UpdateFeaturesRequest<'a> {
 /// Part of `UpdateFeaturesRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct FeatureUpdateKey<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub feature: Cow<'a, str>,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub max_version_level: i16,
     /// Version 0.
     pub allow_downgrade: bool,
-    /// Version 1; default 1.
+    /// Versions 1 to 2; default 1.
     pub upgrade_type: i8,
 }
 
@@ -161,11 +161,11 @@ impl<'a> FeatureUpdateKey<'a> {
 /// The response of API 57, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct UpdateFeaturesResponse<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub throttle_time_ms: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub error_code: i16,
-    /// Versions 0 to 1; nullable in 0 to 1.
+    /// Versions 0 to 2; nullable in 0 to 2.
     pub error_message: Option<Cow<'a, str>>,
     /// Versions 0 to 1.
     pub results: Vec<UpdatableFeatureResult<'a>>,
@@ -188,7 +188,7 @@ impl<'a> UpdateFeaturesResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -231,7 +231,11 @@ impl<'a> UpdateFeaturesResponse<'a> {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
-        let results = d.array(5, version, UpdatableFeatureResult::read);
+        let results = if version <= 1 {
+            d.array(5, version, UpdatableFeatureResult::read)
+        } else {
+            Vec::new()
+        };
         d.skip_tags();
         Self {
             throttle_time_ms,
@@ -246,16 +250,20 @@ impl<'a> UpdateFeaturesResponse<'a> {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
-        e.array(&self.results, version, UpdatableFeatureResult::write);
+        if version <= 1 {
+            e.array(&self.results, version, UpdatableFeatureResult::write);
+        }
         e.no_tags();
     }
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
-    pub fn begin_results(&self, e: &mut WireEncoder, _version: i16, count: usize) {
+    pub fn begin_results(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
-        e.array_len(count);
+        if version <= 1 {
+            e.array_len(count);
+        }
     }
 
     /// Writes what is behind the elements of `results`.
@@ -264,7 +272,7 @@ impl<'a> UpdateFeaturesResponse<'a> {
     }
 }
 
-/// Part of `UpdateFeaturesResponse`, versions 0 and up.
+/// Part of `UpdateFeaturesResponse`, versions 0 to 1.
 #[derive(Clone, PartialEq, Debug)]
 pub struct UpdatableFeatureResult<'a> {
     /// Versions 0 to 1.

@@ -132,11 +132,11 @@ pub struct RequestPartitionData {
     /// Versions 0 to 2.
     pub partition_index: i32,
     /// Versions 0 to 2.
-    pub candidate_epoch: i32,
+    pub replica_epoch: i32,
     /// Versions 0 to 2.
-    pub candidate_id: i32,
+    pub replica_id: i32,
     /// Versions 1 to 2.
-    pub candidate_directory_id: Uuid,
+    pub replica_directory_id: Uuid,
     /// Versions 1 to 2.
     pub voter_directory_id: Uuid,
     /// Versions 0 to 2.
@@ -150,9 +150,9 @@ pub struct RequestPartitionData {
 impl RequestPartitionData {
     pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let partition_index = d.i32();
-        let candidate_epoch = d.i32();
-        let candidate_id = d.i32();
-        let candidate_directory_id = if version >= 1 { d.uuid() } else { Uuid::ZERO };
+        let replica_epoch = d.i32();
+        let replica_id = d.i32();
+        let replica_directory_id = if version >= 1 { d.uuid() } else { Uuid::ZERO };
         let voter_directory_id = if version >= 1 { d.uuid() } else { Uuid::ZERO };
         let last_offset_epoch = d.i32();
         let last_offset = d.i64();
@@ -160,9 +160,9 @@ impl RequestPartitionData {
         d.skip_tags();
         Self {
             partition_index,
-            candidate_epoch,
-            candidate_id,
-            candidate_directory_id,
+            replica_epoch,
+            replica_id,
+            replica_directory_id,
             voter_directory_id,
             last_offset_epoch,
             last_offset,
@@ -172,10 +172,10 @@ impl RequestPartitionData {
 
     pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
-        e.i32(self.candidate_epoch);
-        e.i32(self.candidate_id);
+        e.i32(self.replica_epoch);
+        e.i32(self.replica_id);
         if version >= 1 {
-            e.uuid(self.candidate_directory_id);
+            e.uuid(self.replica_directory_id);
         }
         if version >= 1 {
             e.uuid(self.voter_directory_id);

@@ -11,12 +11,12 @@ use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 85, versions 0, flexible from 0.
+/// The request of API 85, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WriteShareGroupStateRequest<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub group_id: Cow<'a, str>,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub topics: Vec<WriteStateData>,
 }
 
@@ -26,7 +26,7 @@ impl<'a> WriteShareGroupStateRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -70,12 +70,12 @@ impl<'a> WriteShareGroupStateRequest<'a> {
     }
 }
 
-/// Part of `WriteShareGroupStateRequest`, versions 0.
+/// Part of `WriteShareGroupStateRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WriteStateData {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partitions: Vec<PartitionData>,
 }
 
@@ -97,19 +97,34 @@ impl WriteStateData {
     }
 }
 
-/// Part of `WriteShareGroupStateRequest`, versions 0.
-#[derive(Clone, PartialEq, Debug, Default)]
+/// Part of `WriteShareGroupStateRequest`, versions 0 and up.
+#[derive(Clone, PartialEq, Debug)]
 pub struct PartitionData {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partition: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub state_epoch: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub leader_epoch: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub start_offset: i64,
-    /// Version 0.
+    /// Version 1; default -1.
+    pub delivery_complete_count: i32,
+    /// Versions 0 to 1.
     pub state_batches: Vec<StateBatch>,
+}
+
+impl Default for PartitionData {
+    fn default() -> Self {
+        Self {
+            partition: 0,
+            state_epoch: 0,
+            leader_epoch: 0,
+            start_offset: 0,
+            delivery_complete_count: -1,
+            state_batches: Vec::new(),
+        }
+    }
 }
 
 impl PartitionData {
@@ -118,6 +133,7 @@ impl PartitionData {
         let state_epoch = d.i32();
         let leader_epoch = d.i32();
         let start_offset = d.i64();
+        let delivery_complete_count = if version >= 1 { d.i32() } else { -1 };
         let state_batches = d.array(20, version, StateBatch::read);
         d.skip_tags();
         Self {
@@ -125,6 +141,7 @@ impl PartitionData {
             state_epoch,
             leader_epoch,
             start_offset,
+            delivery_complete_count,
             state_batches,
         }
     }
@@ -134,21 +151,24 @@ impl PartitionData {
         e.i32(self.state_epoch);
         e.i32(self.leader_epoch);
         e.i64(self.start_offset);
+        if version >= 1 {
+            e.i32(self.delivery_complete_count);
+        }
         e.array(&self.state_batches, version, StateBatch::write);
         e.no_tags();
     }
 }
 
-/// Part of `WriteShareGroupStateRequest`, versions 0.
+/// Part of `WriteShareGroupStateRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct StateBatch {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub first_offset: i64,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub last_offset: i64,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub delivery_state: i8,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub delivery_count: i16,
 }
 
@@ -176,10 +196,10 @@ impl StateBatch {
     }
 }
 
-/// The response of API 85, versions 0, flexible from 0.
+/// The response of API 85, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WriteShareGroupStateResponse<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub results: Vec<WriteStateResult<'a>>,
 }
 
@@ -189,7 +209,7 @@ impl<'a> WriteShareGroupStateResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 0;
+    pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -248,12 +268,12 @@ impl<'a> WriteShareGroupStateResponse<'a> {
     }
 }
 
-/// Part of `WriteShareGroupStateResponse`, versions 0.
+/// Part of `WriteShareGroupStateResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WriteStateResult<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub topic_id: Uuid,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partitions: Vec<PartitionResult<'a>>,
 }
 
@@ -295,14 +315,14 @@ impl<'a> WriteStateResult<'a> {
     }
 }
 
-/// Part of `WriteShareGroupStateResponse`, versions 0.
+/// Part of `WriteShareGroupStateResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct PartitionResult<'a> {
-    /// Version 0.
+    /// Versions 0 to 1.
     pub partition: i32,
-    /// Version 0.
+    /// Versions 0 to 1.
     pub error_code: i16,
-    /// Version 0; nullable in 0; default null.
+    /// Versions 0 to 1; nullable in 0 to 1; default null.
     pub error_message: Option<Cow<'a, str>>,
 }
 

@@ -14,7 +14,7 @@ use std::borrow::Cow;
 /// The request of API 27, versions 0 and up, flexible from 1.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WriteTxnMarkersRequest<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub markers: Vec<WritableTxnMarker<'a>>,
 }
 
@@ -24,7 +24,7 @@ impl<'a> WriteTxnMarkersRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -68,16 +68,18 @@ impl<'a> WriteTxnMarkersRequest<'a> {
 /// Part of `WriteTxnMarkersRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WritableTxnMarker<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub producer_id: i64,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub producer_epoch: i16,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub transaction_result: bool,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub topics: Vec<WritableTxnMarkerTopic<'a>>,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub coordinator_epoch: i32,
+    /// Version 2; default 0.
+    pub transaction_version: i8,
 }
 
 impl<'a> WritableTxnMarker<'a> {
@@ -89,6 +91,7 @@ impl<'a> WritableTxnMarker<'a> {
             transaction_result: self.transaction_result,
             topics: owned::array(self.topics, WritableTxnMarkerTopic::into_owned),
             coordinator_epoch: self.coordinator_epoch,
+            transaction_version: self.transaction_version,
         }
     }
 
@@ -98,6 +101,7 @@ impl<'a> WritableTxnMarker<'a> {
         let transaction_result = d.bool();
         let topics = d.array(3, version, WritableTxnMarkerTopic::read);
         let coordinator_epoch = d.i32();
+        let transaction_version = if version >= 2 { d.i8() } else { 0 };
         d.skip_tags();
         Self {
             producer_id,
@@ -105,6 +109,7 @@ impl<'a> WritableTxnMarker<'a> {
             transaction_result,
             topics,
             coordinator_epoch,
+            transaction_version,
         }
     }
 
@@ -114,6 +119,9 @@ impl<'a> WritableTxnMarker<'a> {
         e.bool(self.transaction_result);
         e.array(&self.topics, version, WritableTxnMarkerTopic::write);
         e.i32(self.coordinator_epoch);
+        if version >= 2 {
+            e.i8(self.transaction_version);
+        }
         e.no_tags();
     }
 }
@@ -121,9 +129,9 @@ impl<'a> WritableTxnMarker<'a> {
 /// Part of `WriteTxnMarkersRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WritableTxnMarkerTopic<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub partition_indexes: Vec<i32>,
 }
 
@@ -156,7 +164,7 @@ impl<'a> WritableTxnMarkerTopic<'a> {
 /// The response of API 27, versions 0 and up, flexible from 1.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WriteTxnMarkersResponse<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub markers: Vec<WritableTxnMarkerResult<'a>>,
 }
 
@@ -166,7 +174,7 @@ impl<'a> WriteTxnMarkersResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -228,9 +236,9 @@ impl<'a> WriteTxnMarkersResponse<'a> {
 /// Part of `WriteTxnMarkersResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WritableTxnMarkerResult<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub producer_id: i64,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub topics: Vec<WritableTxnMarkerTopicResult<'a>>,
 }
 
@@ -275,9 +283,9 @@ impl<'a> WritableTxnMarkerResult<'a> {
 /// Part of `WriteTxnMarkersResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WritableTxnMarkerTopicResult<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub partitions: Vec<WritableTxnMarkerPartitionResult>,
 }
 
@@ -323,9 +331,9 @@ impl<'a> WritableTxnMarkerTopicResult<'a> {
 /// Part of `WriteTxnMarkersResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WritableTxnMarkerPartitionResult {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub partition_index: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub error_code: i16,
 }
 

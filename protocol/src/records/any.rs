@@ -57,6 +57,8 @@ pub enum AnyMetadataRecord<'a> {
     RemoveDelegationToken(metadata::RemoveDelegationTokenRecord<'a>),
     /// `RegisterController`.
     RegisterController(metadata::RegisterControllerRecord<'a>),
+    /// `ClearElr`.
+    ClearElr(metadata::ClearElrRecord<'a>),
 }
 
 impl<'a> AnyMetadataRecord<'a> {
@@ -113,6 +115,7 @@ impl<'a> AnyMetadataRecord<'a> {
                 .map(AnyMetadataRecord::RemoveDelegationToken),
             27 => metadata::RegisterControllerRecord::decode(d, version)
                 .map(AnyMetadataRecord::RegisterController),
+            28 => metadata::ClearElrRecord::decode(d, version).map(AnyMetadataRecord::ClearElr),
             _ => Err(DecodeError::UnknownKey(key)),
         }
     }
@@ -145,6 +148,7 @@ impl<'a> AnyMetadataRecord<'a> {
             AnyMetadataRecord::AbortTransaction(message) => message.encode(e, version),
             AnyMetadataRecord::RemoveDelegationToken(message) => message.encode(e, version),
             AnyMetadataRecord::RegisterController(message) => message.encode(e, version),
+            AnyMetadataRecord::ClearElr(message) => message.encode(e, version),
         }
     }
 
@@ -176,6 +180,7 @@ impl<'a> AnyMetadataRecord<'a> {
             AnyMetadataRecord::AbortTransaction(_) => 25,
             AnyMetadataRecord::RemoveDelegationToken(_) => 26,
             AnyMetadataRecord::RegisterController(_) => 27,
+            AnyMetadataRecord::ClearElr(_) => 28,
         }
     }
 
@@ -240,6 +245,9 @@ impl<'a> AnyMetadataRecord<'a> {
             }
             AnyMetadataRecord::RegisterController(message) => {
                 AnyMetadataRecord::RegisterController(message.into_owned())
+            }
+            AnyMetadataRecord::ClearElr(message) => {
+                AnyMetadataRecord::ClearElr(message.into_owned())
             }
         }
     }

@@ -65,8 +65,14 @@ impl<'a> TransactionLogKey<'a> {
 pub struct TransactionLogValue<'a> {
     /// Versions 0 to 1.
     pub producer_id: i64,
+    /// Versions 1 as tag 0; default -1.
+    pub previous_producer_id: i64,
+    /// Versions 1 as tag 1; default -1.
+    pub next_producer_id: i64,
     /// Versions 0 to 1.
     pub producer_epoch: i16,
+    /// Versions 1 as tag 3; default -1.
+    pub next_producer_epoch: i16,
     /// Versions 0 to 1.
     pub transaction_timeout_ms: i32,
     /// Versions 0 to 1.
@@ -77,18 +83,24 @@ pub struct TransactionLogValue<'a> {
     pub transaction_last_update_timestamp_ms: i64,
     /// Versions 0 to 1.
     pub transaction_start_timestamp_ms: i64,
+    /// Versions 1 as tag 2; default 0.
+    pub client_transaction_version: i16,
 }
 
 impl Default for TransactionLogValue<'_> {
     fn default() -> Self {
         Self {
             producer_id: 0,
+            previous_producer_id: -1,
+            next_producer_id: -1,
             producer_epoch: 0,
+            next_producer_epoch: -1,
             transaction_timeout_ms: 0,
             transaction_status: 0,
             transaction_partitions: Some(Vec::new()),
             transaction_last_update_timestamp_ms: 0,
             transaction_start_timestamp_ms: 0,
+            client_transaction_version: 0,
         }
     }
 }
@@ -123,7 +135,10 @@ impl<'a> TransactionLogValue<'a> {
     pub fn into_owned(self) -> TransactionLogValue<'static> {
         TransactionLogValue {
             producer_id: self.producer_id,
+            previous_producer_id: self.previous_producer_id,
+            next_producer_id: self.next_producer_id,
             producer_epoch: self.producer_epoch,
+            next_producer_epoch: self.next_producer_epoch,
             transaction_timeout_ms: self.transaction_timeout_ms,
             transaction_status: self.transaction_status,
             transaction_partitions: owned::nullable_array(
@@ -132,32 +147,59 @@ impl<'a> TransactionLogValue<'a> {
             ),
             transaction_last_update_timestamp_ms: self.transaction_last_update_timestamp_ms,
             transaction_start_timestamp_ms: self.transaction_start_timestamp_ms,
+            client_transaction_version: self.client_transaction_version,
         }
     }
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let producer_id = d.i64();
+        let mut previous_producer_id = -1;
+        let mut next_producer_id = -1;
         let producer_epoch = d.i16();
+        let mut next_producer_epoch = -1;
         let transaction_timeout_ms = d.i32();
         let transaction_status = d.i8();
         let transaction_partitions = d.nullable_array(3, version, PartitionsSchema::read);
         let transaction_last_update_timestamp_ms = d.i64();
         let transaction_start_timestamp_ms = d.i64();
-        d.skip_tags();
+        let mut client_transaction_version = 0;
+        let mut tags = d.tags();
+        while let Some(tag) = d.next_tag(&mut tags) {
+            match tag {
+                0 => previous_producer_id = d.i64(),
+                1 => next_producer_id = d.i64(),
+                3 => next_producer_epoch = d.i16(),
+                2 => client_transaction_version = d.i16(),
+                _ => d.skip_tag(&tags),
+            }
+        }
         Self {
             producer_id,
+            previous_producer_id,
+            next_producer_id,
             producer_epoch,
+            next_producer_epoch,
             transaction_timeout_ms,
             transaction_status,
             transaction_partitions,
             transaction_last_update_timestamp_ms,
             transaction_start_timestamp_ms,
+            client_transaction_version,
         }
     }
 
     pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i64(self.producer_id);
+        if version < 1 && self.previous_producer_id != -1 {
+            e.not_in_version("previous_producer_id", version);
+        }
+        if version < 1 && self.next_producer_id != -1 {
+            e.not_in_version("next_producer_id", version);
+        }
         e.i16(self.producer_epoch);
+        if version < 1 && self.next_producer_epoch != -1 {
+            e.not_in_version("next_producer_epoch", version);
+        }
         e.i32(self.transaction_timeout_ms);
         e.i8(self.transaction_status);
         e.nullable_array(
@@ -167,7 +209,33 @@ impl<'a> TransactionLogValue<'a> {
         );
         e.i64(self.transaction_last_update_timestamp_ms);
         e.i64(self.transaction_start_timestamp_ms);
-        e.no_tags();
+        if version < 1 && self.client_transaction_version != 0 {
+            e.not_in_version("client_transaction_version", version);
+        }
+        if e.is_flexible() {
+            let mut tags = e.begin_tags();
+            if self.previous_producer_id != -1 {
+                let tag = e.begin_tag(&mut tags, 0);
+                e.i64(self.previous_producer_id);
+                e.end_tag(tag);
+            }
+            if self.next_producer_id != -1 {
+                let tag = e.begin_tag(&mut tags, 1);
+                e.i64(self.next_producer_id);
+                e.end_tag(tag);
+            }
+            if self.client_transaction_version != 0 {
+                let tag = e.begin_tag(&mut tags, 2);
+                e.i16(self.client_transaction_version);
+                e.end_tag(tag);
+            }
+            if self.next_producer_epoch != -1 {
+                let tag = e.begin_tag(&mut tags, 3);
+                e.i16(self.next_producer_epoch);
+                e.end_tag(tag);
+            }
+            e.end_tags(tags);
+        }
     }
 }
 

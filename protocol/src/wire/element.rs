@@ -12,6 +12,14 @@ pub(crate) fn write_i8(value: &i8, e: &mut WireEncoder, _version: i16) {
     e.i8(*value);
 }
 
+pub(crate) fn read_i16(d: &mut WireDecoder<'_>, _version: i16) -> i16 {
+    d.i16()
+}
+
+pub(crate) fn write_i16(value: &i16, e: &mut WireEncoder, _version: i16) {
+    e.i16(*value);
+}
+
 pub(crate) fn read_i32(d: &mut WireDecoder<'_>, _version: i16) -> i32 {
     d.i32()
 }

@@ -65,13 +65,25 @@ pub fn recode(
             group: ConsumerGroupMetadataValue ConsumerGroupTargetAssignmentMetadataValue
                 ConsumerGroupCurrentMemberAssignmentValue ConsumerGroupTargetAssignmentMemberValue
                 ShareGroupMetadataValue
+                ShareGroupCurrentMemberAssignmentValue ShareGroupTargetAssignmentMemberValue
+                ShareGroupTargetAssignmentMetadataValue StreamsGroupTargetAssignmentMetadataValue
                 | ConsumerGroupCurrentMemberAssignmentKey ConsumerGroupMemberMetadataKey
                 ConsumerGroupMemberMetadataValue ConsumerGroupMetadataKey
                 ConsumerGroupPartitionMetadataKey ConsumerGroupPartitionMetadataValue
                 ConsumerGroupTargetAssignmentMemberKey ConsumerGroupTargetAssignmentMetadataKey
                 GroupMetadataKey GroupMetadataValue OffsetCommitKey OffsetCommitValue
                 ShareGroupMemberMetadataKey ShareGroupMemberMetadataValue ShareGroupMetadataKey
-                ShareGroupPartitionMetadataKey ShareGroupPartitionMetadataValue;
+                ConsumerGroupRegularExpressionKey ConsumerGroupRegularExpressionValue
+                ShareGroupCurrentMemberAssignmentKey
+                ShareGroupStatePartitionMetadataKey ShareGroupStatePartitionMetadataValue
+                ShareGroupTargetAssignmentMemberKey
+                ShareGroupTargetAssignmentMetadataKey
+                StreamsGroupCurrentMemberAssignmentKey StreamsGroupCurrentMemberAssignmentValue
+                StreamsGroupMemberMetadataKey StreamsGroupMemberMetadataValue
+                StreamsGroupMetadataKey StreamsGroupMetadataValue
+                StreamsGroupTargetAssignmentMemberKey StreamsGroupTargetAssignmentMemberValue
+                StreamsGroupTargetAssignmentMetadataKey
+                StreamsGroupTopologyKey StreamsGroupTopologyValue;
         },
     }
     let encoded = e.finish();

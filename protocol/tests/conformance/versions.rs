@@ -71,8 +71,13 @@ const ADVERTISED: [(i16, i16, i16); 61] = [
 fn versions_are_those_of_kafka_with_zookeeper() {
     let table: Vec<(i16, i16, i16)> = API_TABLE
         .iter()
-        .filter(|spec| spec.on_zookeeper_broker)
-        .map(|spec| (spec.key.code(), spec.version_min, spec.version_max))
+        .filter_map(|spec| {
+            Some((
+                spec.key.code(),
+                spec.version_min,
+                spec.version_max_with_zookeeper?,
+            ))
+        })
         .collect();
     assert_eq!(table[..61], ADVERTISED);
     assert_eq!(table[61..], [(69, 0, 0)]);

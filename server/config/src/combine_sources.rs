@@ -44,7 +44,10 @@ impl ConfigOverrideWithOrigin {
 
 /// Whether `server.properties` may have this key without a warning that it is unknown.
 pub fn is_known_key(name: &str) -> bool {
-    keys::find(name).is_some() || authorizer::is_authorizer_key(name) || is_provider_key(name)
+    keys::find(name).is_some()
+        || keys::is_unused_key_of_kafka_4(name)
+        || authorizer::is_authorizer_key(name)
+        || is_provider_key(name)
 }
 
 impl ServerConfig {

@@ -6,6 +6,7 @@ use controller::topics::internal::InternalTopicSettings;
 use protocol::batch::Compression;
 
 use super::ValidatedConfigValues;
+use super::consumer_groups::ConsumerGroupSettings;
 
 /// The settings of consumer groups and committed offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +27,8 @@ pub struct ConsumerGroupAndOffsetSettings {
     /// `offsets.retention.minutes`.
     pub offsets_retention: Duration,
     pub offsets_retention_check_interval: Duration,
+    /// Those of the groups of KIP-848.
+    pub consumer: ConsumerGroupSettings,
 }
 
 /// The settings of transactions.
@@ -37,6 +40,10 @@ pub struct TransactionSettings {
     pub id_expiration: Duration,
     /// `transaction.partition.verification.enable`.
     pub partition_verification_enable: bool,
+    /// `add.partitions.to.txn.retry.backoff.ms`.
+    pub add_partitions_backoff: Duration,
+    /// `add.partitions.to.txn.retry.backoff.max.ms`, at most `request.timeout.ms`.
+    pub add_partitions_wait_max: Duration,
     /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`.
     pub timed_out_check_interval: Duration,
     /// `transaction.remove.expired.transaction.cleanup.interval.ms`.
@@ -49,6 +56,7 @@ impl ConsumerGroupAndOffsetSettings {
             session_timeout_min: values.millis("group.min.session.timeout.ms"),
             session_timeout_max: values.millis("group.max.session.timeout.ms"),
             initial_rebalance_delay: values.millis("group.initial.rebalance.delay.ms"),
+            consumer: ConsumerGroupSettings::of(values),
             members_max: values.count("group.max.size"),
             offset_metadata_bytes_max: values.count("offset.metadata.max.bytes"),
             offsets_compression: offsets_codec(values).unwrap_or_default(),
@@ -67,6 +75,10 @@ impl TransactionSettings {
             timeout_max: values.millis("transaction.max.timeout.ms"),
             id_expiration: values.millis("transactional.id.expiration.ms"),
             partition_verification_enable: values.flag("transaction.partition.verification.enable"),
+            add_partitions_backoff: values.millis("add.partitions.to.txn.retry.backoff.ms"),
+            add_partitions_wait_max: values
+                .millis("add.partitions.to.txn.retry.backoff.max.ms")
+                .min(values.millis("request.timeout.ms")),
             timed_out_check_interval: values
                 .millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
             expired_check_interval: values

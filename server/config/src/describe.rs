@@ -18,6 +18,7 @@ pub struct BrokerConfigDescriber<'a> {
     config: &'a ServerConfig,
     own: Arc<ConfigOverrides>,
     all: Arc<ConfigOverrides>,
+    has_defaults_of_kafka_4: bool,
 }
 
 /// The row of a key, unless that is the setting of a single listener.
@@ -29,11 +30,20 @@ fn default_of(name: &str) -> Option<&'static str> {
     general_key(name)?.default
 }
 
+fn default_of_kafka_4(name: &str) -> Option<&'static str> {
+    keys::default_in_kafka_4(name).or_else(|| default_of(name))
+}
+
 impl<'a> BrokerConfigDescriber<'a> {
     /// Combines the configuration with the dynamic settings of an image.
     pub fn new(config: &'a ServerConfig, image: &MetadataImage) -> Self {
         let (own, all) = dynamic::usable_overrides(image, config.node_id);
-        Self { config, own, all }
+        Self {
+            config,
+            own,
+            all,
+            has_defaults_of_kafka_4: image.has_defaults_of_kafka_4(),
+        }
     }
 
     /// The sources of settings, for decisions about topics.
@@ -42,7 +52,10 @@ impl<'a> BrokerConfigDescriber<'a> {
             dynamic_broker: &self.own,
             dynamic_default: &self.all,
             fixed: self.config.values.given(),
-            default: &default_of,
+            default: match self.has_defaults_of_kafka_4 {
+                true => &default_of_kafka_4,
+                false => &default_of,
+            },
         }
     }
 
@@ -66,7 +79,14 @@ impl<'a> BrokerConfigDescriber<'a> {
         let places = [&*self.own, &*self.all, self.config.values.given()];
         let given = places.into_iter().flatten().map(|(name, _)| &**name);
         let names: BTreeSet<&str> = shown.chain(given).collect();
-        let entry = |name| self.entry(name, shown_value(live, name));
+        let entry = |name| {
+            let mut entry = self.entry(name, shown_value(live, name));
+            let is_default = self.has_defaults_of_kafka_4 && entry.source == ConfigSource::Default;
+            if let Some(default) = keys::default_in_kafka_4(name).filter(|_| is_default) {
+                entry.value = Some(default.to_owned());
+            }
+            entry
+        };
         names.into_iter().map(entry).collect()
     }
 

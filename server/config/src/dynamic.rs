@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use controller::MetadataImage;
 use controller::config_source::{broker_synonyms, dynamic_overrides};
+use controller::elr::MIN_INSYNC_REPLICAS;
 use controller::image::ConfigOverrides;
 use protocol::config_key::{ConfigKey, ConfigUpdateMode};
 use protocol::ids::BrokerId;
@@ -165,6 +166,19 @@ impl ServerConfig {
                     Ok(()) => {}
                 }
             }
+        }
+        let in_file = self.values.given().get(MIN_INSYNC_REPLICAS);
+        let (_, all) = dynamic_overrides(image, self.node_id);
+        if let Some((in_file, default)) = in_file.zip(all.get(MIN_INSYNC_REPLICAS))
+            && image.has_elr()
+            && in_file.trim() != default.trim()
+        {
+            tracing::warn!(
+                target: LOG_TARGET,
+                "min.insync.replicas={in_file} in the file has no effect: with eligible leader replicas the cluster's \
+                 default of {default} applies. Change it with `chiplog configs --alter --broker-defaults \
+                 --add-config min.insync.replicas={in_file}`"
+            );
         }
         for (name, reason) in self.undecodable_passwords(image) {
             tracing::error!(target: LOG_TARGET, name, reason, "ignoring a password that cannot be decrypted");

@@ -9,6 +9,7 @@ mod client_quota;
 mod docs_check;
 mod group;
 mod identity;
+mod kafka_4;
 mod log;
 mod network;
 mod quota;
@@ -23,6 +24,8 @@ mod zookeeper;
 use std::sync::LazyLock;
 
 use protocol::config_key::{ConfigKey, ConfigType, ConfigUpdateMode, ConfigValidator};
+
+pub use self::kafka_4::{default_in_kafka_4, is_unused_key_of_kafka_4};
 
 const READ_ONLY: ConfigUpdateMode = ConfigUpdateMode::ReadOnly;
 const PER_BROKER: ConfigUpdateMode = ConfigUpdateMode::PerBroker;
@@ -65,7 +68,12 @@ const GROUPS: [&[ConfigKey]; 14] = [
 
 /// Keys that are only described if they are set.
 const HIDDEN: &[&str] = &[
+    "controller.quorum.auto.join.enable",
+    "group.consumer.assignment.interval.ms",
+    "group.consumer.max.assignment.interval.ms",
     "group.consumer.migration.policy",
+    "group.consumer.min.assignment.interval.ms",
+    "group.consumer.regex.refresh.interval.ms",
     "group.coordinator.new.enable",
     "group.share.enable",
     "log.initial.task.delay.ms",
@@ -176,7 +184,7 @@ mod tests {
 
     #[test]
     fn keys_are_complete_and_their_defaults_valid() {
-        assert_eq!(all().len() - chiplog_only::KEYS.len(), 328);
+        assert_eq!(all().len() - chiplog_only::KEYS.len(), 336);
         assert!(all().windows(2).all(|pair| pair[0].name < pair[1].name));
         for key in all() {
             // The default is an empty list of voters, although a configured list must not be empty.

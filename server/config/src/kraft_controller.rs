@@ -19,7 +19,8 @@ use super::{ListenerEndpoint, ServerConfig};
 const STANDALONE: &str = "chiplog.standalone";
 
 /// The keys that only a controller of a quorum reads.
-pub(super) const ONLY_OF_CONTROLLERS: [&str; 5] = [
+pub(super) const ONLY_OF_CONTROLLERS: [&str; 6] = [
+    "controller.quorum.auto.join.enable",
     "controller.quorum.election.backoff.max.ms",
     "controller.quorum.election.timeout.ms",
     "controller.quorum.fetch.timeout.ms",
@@ -32,6 +33,8 @@ pub(super) const ONLY_OF_CONTROLLERS: [&str; 5] = [
 pub struct KraftControllerSettings {
     /// Whether the node is a broker too.
     pub is_combined: bool,
+    /// `controller.quorum.auto.join.enable`.
+    pub joins_by_itself: bool,
     pub election_timeout: Duration,
     pub election_backoff_max: Duration,
     pub fetch_timeout: Duration,
@@ -59,6 +62,7 @@ impl KraftControllerSettings {
         );
         Ok(Some(Self {
             is_combined: !is_only_controller(values.given()),
+            joins_by_itself: values.flag("controller.quorum.auto.join.enable"),
             election_timeout: positive("controller.quorum.election.timeout.ms")?,
             election_backoff_max: positive("controller.quorum.election.backoff.max.ms")?,
             fetch_timeout: positive("controller.quorum.fetch.timeout.ms")?,

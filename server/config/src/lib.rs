@@ -24,7 +24,9 @@ pub mod authorizer;
 mod cluster_id;
 mod combine_sources;
 pub mod connections;
+mod consumer_groups;
 pub mod coordinators;
+mod cordons;
 pub mod delegation_tokens;
 pub mod describe;
 pub mod dynamic;
@@ -70,6 +72,7 @@ pub use authorizer::AuthorizerSettings;
 pub use cluster_id::CLUSTER_ID_KEY;
 pub use combine_sources::{ConfigOverrideWithOrigin, is_known_key};
 pub use connections::ConnectionLimitSettings;
+pub use consumer_groups::{ConsumerGroupSettings, GroupDuration};
 pub use coordinators::{ConsumerGroupAndOffsetSettings, TransactionSettings};
 pub use engine::config::BatchValidationLevel;
 pub use kraft::KraftBrokerSettings;
@@ -131,6 +134,8 @@ pub struct ServerConfig {
     pub http: http::HttpPortSettings,
     /// `log.dirs` or `log.dir`; at least one, without duplicates.
     pub log_dirs: Vec<PathBuf>,
+    /// `cordoned.log.dirs`: those of `log_dirs` that get no new logs.
+    pub cordoned_log_dirs: Vec<PathBuf>,
     pub metadata_log_dir: Option<PathBuf>,
     /// `chiplog.lost.log.dirs`: the ids of log directories that will not return.
     pub lost_log_dirs: Vec<Uuid>,

@@ -393,6 +393,7 @@ fn build(
         listeners,
         advertised_listeners,
         metadata_log_dir: v.text("metadata.log.dir").map(PathBuf::from),
+        cordoned_log_dirs: super::cordons::read(v, &log_dirs)?,
         lost_log_dirs: lost_log_dirs(v)?,
         num_replica_alter_log_dirs_threads: v
             .whole_if_set("num.replica.alter.log.dirs.threads")

@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use protocol::ids::BrokerId;
+use protocol::metadata_version::MetadataVersion;
 
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
 use super::load::{self, reject};
@@ -81,6 +82,13 @@ impl NodeStorageSettings {
     /// Fails if the node with this id is only a broker, and does not name controllers other than itself.
     pub fn check_quorum_of_broker(&self, node: BrokerId) -> Result<(), ConfigError> {
         kraft::check_quorum_of_broker(&self.values, node)
+    }
+
+    /// The level of metadata.version with which a node formats itself.
+    pub fn level_of_new_cluster(&self) -> i16 {
+        let release = self.values.text("chiplog.format.release.version");
+        let level = release.and_then(|it| MetadataVersion::parse_any(&it)?.level());
+        level.expect("the key allows only releases with a level")
     }
 
     /// The value of a key as it was set, unless it is empty.

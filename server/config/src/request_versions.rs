@@ -2,15 +2,18 @@
 //!
 //! `inter.broker.protocol.version` is what all brokers of the cluster know: less than their release while
 //! they are upgraded. In a KRaft cluster the level of `metadata.version` says the same. Some APIs have the same
-//! version since 2.8, the oldest supported protocol. For AlterPartition and AddPartitionsToTxn the version is
-//! negotiated with ApiVersions.
+//! version since 2.8, the oldest supported protocol. For AlterPartition, AddPartitionsToTxn and WriteTxnMarkers the
+//! version is negotiated with ApiVersions.
+
+use std::ops::RangeInclusive;
 
 use protocol::metadata_version::MetadataVersion;
 
 pub const CONTROLLED_SHUTDOWN: i16 = 3;
 pub const ALLOCATE_PRODUCER_IDS: i16 = 0;
 pub const ASSIGN_REPLICAS_TO_DIRS: i16 = 0;
-pub const WRITE_TXN_MARKERS: i16 = 1;
+/// Version 2 tells the leader whether the marker must have a new epoch.
+pub const WRITE_TXN_MARKERS: RangeInclusive<i16> = 1..=2;
 /// The newest version of AlterPartition. Older controllers get an older one.
 pub const ALTER_PARTITION_MAX: i16 = 3;
 /// The version of AddPartitionsToTxn, the first one for brokers. It is not sent to older coordinators.
@@ -25,14 +28,17 @@ pub struct ReplicaFetcherRequestVersions {
 }
 
 /// Each with the protocol that begins to use it, and its level of `metadata.version`; 0 if it has none.
-const SINCE: [(&str, i16, ReplicaFetcherRequestVersions); 7] = [
+const SINCE: [(&str, i16, ReplicaFetcherRequestVersions); 10] = [
     ("2.8-IV0", 0, versions(12, 6)),
     ("3.0-IV1", 1, versions(12, 7)),
     ("3.1-IV0", 2, versions(13, 7)),
     ("3.5-IV0", 9, versions(14, 8)),
     ("3.5-IV1", 10, versions(15, 8)),
     ("3.7-IV4", 19, versions(16, 8)),
-    ("3.9-IV0", 21, versions(17, 9)),
+    ("3.9-IV0", 21, ReplicaFetcherRequestVersions::newest()),
+    ("4.0-IV3", 25, versions(17, 10)),
+    ("4.1-IV1", 27, versions(18, 10)),
+    ("4.2-IV1", 29, versions(18, 11)),
 ];
 
 const fn versions(fetch: i16, list_offsets: i16) -> ReplicaFetcherRequestVersions {
@@ -59,7 +65,7 @@ impl ReplicaFetcherRequestVersions {
 
     /// Those that brokers of Kafka 3.9 use by default.
     pub const fn newest() -> Self {
-        SINCE[SINCE.len() - 1].2
+        versions(17, 9)
     }
 }
 
@@ -124,5 +130,8 @@ mod tests {
         let fetch = |level| ReplicaFetcherRequestVersions::of_level(level).fetch;
         let levels = [7, 8, 9, 10, 18, 19, 20, 21];
         assert_eq!(levels.map(fetch), [13, 13, 14, 15, 15, 16, 16, 17]);
+        assert_eq!([26, 27, 30].map(fetch), [17, 18, 18]);
+        let list_offsets = |level| ReplicaFetcherRequestVersions::of_level(level).list_offsets;
+        assert_eq!([24, 25, 28, 29].map(list_offsets), [9, 10, 10, 11]);
     }
 }

@@ -1,7 +1,7 @@
 //! Derives the configuration of a topic's logs from the topic's overrides and the broker's
 //! settings.
 
-use controller::config_source::BrokerConfigSources;
+use controller::config_source::{BrokerConfigSources, ConfigSource};
 use controller::image::ConfigOverrides;
 use controller::topic_config::topic_key;
 use engine::config::{CleanupPolicy, LogConfig, MessageTimestampType, TopicCompressionConfig};
@@ -91,8 +91,11 @@ impl TopicConfigResolver<'_> {
 
     /// A limit for one direction, or the older limit for both if it is not set.
     fn timestamp_limit(&self, name: &str) -> i64 {
+        let older = self.whole("message.timestamp.difference.max.ms");
+        let source = topic_key(name).map(|row| self.sources.effective(row, self.overrides).1);
         match self.whole(name) {
-            i64::MAX => self.whole("message.timestamp.difference.max.ms"),
+            i64::MAX => older,
+            _ if older != i64::MAX && source == Some(ConfigSource::Default) => older,
             limit => limit,
         }
     }

@@ -3,6 +3,8 @@
 
 use std::path::PathBuf;
 
+use controller::topic_config::KAFKA_4_SEGMENT_BYTES_MIN;
+
 use super::coordinators::offsets_codec;
 use super::load::has_other_brokers;
 use super::{
@@ -33,6 +35,7 @@ pub(super) fn all(
     let idle = given.filter(|name| {
         let key = keys::find(name);
         key.is_some_and(|key| !keys::has_effect(key) || kraft::is_unused_key(values, key.name))
+            || (key.is_none() && keys::is_unused_key_of_kafka_4(name))
     });
     let idle: Vec<&str> = idle.map(|name| &**name).collect();
     if !idle.is_empty() {
@@ -65,7 +68,21 @@ pub(super) fn all(
     }
     let rejected = rejected_by_kafka(values, inter_broker).into_iter();
     warnings.extend(rejected.map(|what| format!("{what}. Kafka does not start with this.")));
+    warnings.extend(rejected_by_kafka_4(values));
     warnings
+}
+
+/// The sizes of segments that are too small for Kafka 4, which has no ZooKeeper mode.
+fn rejected_by_kafka_4(values: &ValidatedConfigValues) -> impl Iterator<Item = String> {
+    let sizes = [
+        ("log.segment.bytes", KAFKA_4_SEGMENT_BYTES_MIN),
+        ("metadata.log.segment.bytes", 8 << 20),
+    ];
+    let is_member = values.text("zookeeper.connect").is_some();
+    let small = sizes
+        .into_iter()
+        .filter(move |(name, min)| !is_member && values.whole(name) < *min);
+    small.map(|(name, min)| format!("{name} is less than {min}. Kafka 4 does not start with this."))
 }
 
 /// The warning about a key that is in no table.
@@ -164,7 +181,8 @@ mod tests {
 
     #[test]
     fn what_is_ignored_or_replaced_is_named() {
-        let cases: [(&[(&str, &str)], &str); 15] = [
+        let cases: [(&[(&str, &str)], &str); 16] = [
+            (&[("log.segment.bytes", "1000")], "Kafka 4 does not start"),
             (
                 &[(
                     "metric.reporters",

@@ -64,7 +64,7 @@ impl ZkMigrationSettings {
         };
         let protocol = match values.text(PROTOCOL) {
             Some(text) => MetadataVersion::parse(&text),
-            None => MetadataVersion::with_levels().last(),
+            None => Some(MetadataVersion::LAST_WITH_ZOOKEEPER),
         };
         let protocol = protocol.filter(|it| Some(*it) >= MetadataVersion::parse(needed));
         let Some(level) = protocol.and_then(MetadataVersion::level) else {

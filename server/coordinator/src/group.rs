@@ -1,8 +1,8 @@
 //! The group coordinator: the groups of one partition of `__consumer_offsets`, with their committed
 //! offsets.
 //!
-//! Behaves like Kafka 3.9's coordinator of classic groups. Must not know its shard or partition,
-//! nor which topics exist; the caller checks that.
+//! Classic groups behave as in Kafka 3.9, and `consumer` has the groups of Kafka 4. Must not know its shard or partition.
+//! The caller checks that the topics of offsets exist.
 //!
 //! Invariants: the offsets in memory equal those of a replay of the log; a group has at most one
 //! current generation, and only its members are accepted; every waiting request is a member's
@@ -10,6 +10,8 @@
 
 mod classic_group;
 mod commit;
+mod commit_response;
+pub mod consumer;
 mod context;
 mod deadlines;
 mod delete_and_expire;
@@ -49,6 +51,7 @@ use crate::state_machine::{
 };
 use crate::time::{CoordinatorMonotonicMs, CoordinatorTime};
 use classic_group::ClassicGroup;
+use consumer::{Cluster, ConsumerGroup, NoCluster};
 use context::{GroupEventContext, GroupTimerKey, InFlightGroupWrites};
 use deadlines::{DeadlineQueue, GroupTimerDeadline};
 use heartbeat_and_leave::on_session_alarm;
@@ -64,7 +67,9 @@ pub use state::GroupState;
 pub struct GroupCoordinator {
     settings: GroupCoordinatorSettings,
     groups: GroupsById,
+    consumer_groups: BTreeMap<Rc<str>, Box<ConsumerGroup>>,
     newer_groups: NewerGroups,
+    cluster: Rc<dyn Cluster>,
     /// For each producer, the groups in which it has offsets in an open transaction.
     transactions: BTreeMap<ProducerId, BTreeSet<Rc<str>>>,
     writes: InFlightGroupWrites,
@@ -80,9 +85,16 @@ type GroupsById = BTreeMap<Rc<str>, ClassicGroup>;
 type GroupActions = Vec<CoordinatorAction<GroupCoordinator>>;
 
 impl GroupCoordinator {
-    /// A coordinator without groups.
+    /// A coordinator without groups that knows no topics.
     pub fn new(settings: GroupCoordinatorSettings) -> Self {
+        Self::in_cluster(settings, Rc::new(NoCluster))
+    }
+
+    /// A coordinator without groups.
+    pub fn in_cluster(settings: GroupCoordinatorSettings, cluster: Rc<dyn Cluster>) -> Self {
         Self {
+            cluster,
+            consumer_groups: BTreeMap::new(),
             settings,
             groups: BTreeMap::new(),
             newer_groups: NewerGroups::default(),
@@ -104,6 +116,7 @@ impl GroupCoordinator {
         let context = GroupEventContext {
             now,
             settings: &self.settings,
+            cluster: &*self.cluster,
             alarms: &mut self.alarms,
             writes: &mut self.writes,
             large_commits: &mut self.large_commits,
@@ -130,6 +143,10 @@ impl GroupCoordinator {
             }
             GroupTimerKey::Join(id) => self.groups.get_mut(id).map(|it| &mut it.join_alarm),
             GroupTimerKey::Sync(id) => self.groups.get_mut(id).map(|it| &mut it.sync_alarm),
+            GroupTimerKey::Consumer(id, timer) => self
+                .consumer_groups
+                .get_mut(id)
+                .and_then(|it| it.alarm(timer)),
             GroupTimerKey::Retention => Some(&mut self.retention),
             GroupTimerKey::PendingLargeOffsetCommit => Some(&mut self.large_commits.alarm),
         };
@@ -150,6 +167,7 @@ impl GroupCoordinator {
             }
             GroupTimerKey::Join(id) => on_join_alarm(&id, existing(groups, &id), context),
             GroupTimerKey::Sync(id) => on_sync_alarm(&id, existing(groups, &id), context),
+            GroupTimerKey::Consumer(id, timer) => self.on_consumer_alarm(now, &id, &timer, out),
             GroupTimerKey::Retention => self.remove_expired(now, out),
             GroupTimerKey::PendingLargeOffsetCommit => self.next_portion(now, out),
         }
@@ -205,7 +223,20 @@ impl CoordinatorStateMachine for GroupCoordinator {
         if self.refuse_for_newer_group(now, token, &request, out) {
             return;
         }
+        let Some(request) = self.route_to_consumer_group(now, token, request, out) else {
+            return;
+        };
         let response = match request {
+            GroupCoordinatorRequest::ConsumerHeartbeat(heartbeat) => {
+                return self.consumer_heartbeat(now, token, &heartbeat, out);
+            }
+            GroupCoordinatorRequest::ConsumerDescribe(id) => {
+                GroupCoordinatorResponse::ConsumerDescribe(self.describe_consumer_group(&id))
+            }
+            GroupCoordinatorRequest::Resolved(resolution) => {
+                self.expressions_resolved(now, *resolution, out);
+                GroupCoordinatorResponse::Accepted
+            }
             GroupCoordinatorRequest::Join(join) => return self.join(now, token, *join, out),
             GroupCoordinatorRequest::Sync(request) => return self.sync(now, token, *request, out),
             GroupCoordinatorRequest::Leave(request) => {
@@ -235,7 +266,7 @@ impl CoordinatorStateMachine for GroupCoordinator {
             }
             GroupCoordinatorRequest::TopicsDeleted(topics) => {
                 self.topics_deleted(now, &topics, out);
-                GroupCoordinatorResponse::TopicsDeleted
+                GroupCoordinatorResponse::Accepted
             }
         };
         out.push(CoordinatorAction::Response(token, response));
@@ -257,6 +288,7 @@ impl CoordinatorStateMachine for GroupCoordinator {
                 self.finish_assignment(now, assignment, done, out)
             }
             PendingGroupWrite::EmptyGeneration => {}
+            PendingGroupWrite::Consumer(id) => self.finish_consumer_write(now, &id, done, out),
             PendingGroupWrite::StaticMember(change) => {
                 self.finish_static_member(now, *change, done, out)
             }

@@ -1,11 +1,14 @@
 //! Transactions: the transactional ids of one partition of `__transaction_state` (KIP-98, KIP-360,
-//! KIP-447, KIP-664, KIP-890 part 1).
+//! KIP-447, KIP-664, KIP-890).
 //!
 //! Every change of a transactional id's [`TransactionState`] is recorded first. InitProducerId assigns a
 //! producer id and epoch, fences the previous producer of the transactional id and aborts its open
 //! transaction. Then partitions are added to the transaction. Its end is decided (`PrepareCommit`,
 //! `PrepareAbort`), every partition gets a marker, and the end is recorded (`Complete…`). A
 //! transaction that exceeds its timeout is aborted under a new epoch.
+//!
+//! With [`TransactionVersion::V2`] every end raises the epoch, so that a late batch, request or marker
+//! cannot fall into the next transaction.
 //!
 //! | File | Its part |
 //! |---|---|
@@ -14,12 +17,16 @@
 //! | `record` | the records of the log |
 //! | `transactional_ids` | all ids, the appends in flight, and waiting requests |
 //! | `requests` | the requests of producers and brokers |
+//! | `end` | the decision to commit or abort |
+//! | `held` | requests that wait for the end of the previous transaction |
 //! | `markers` | transaction markers, from the decision to the end |
 //! | `timers` | timeouts, expired ids, retries |
 //! | `describe` | lists and descriptions for tools |
 //! | `summary` | the open transactions, for metrics |
 
 mod describe;
+mod end;
+mod held;
 mod markers;
 mod metadata;
 mod record;
@@ -55,6 +62,49 @@ pub struct TxnTopicPartition {
     pub topic: Arc<str>,
     /// The partition's index.
     pub partition: PartitionIndex,
+}
+
+/// A level of the feature `transaction.version`, or the rules that a request follows.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+#[repr(i8)]
+pub enum TransactionVersion {
+    /// A producer keeps its epoch from one transaction to the next.
+    #[default]
+    V0 = 0,
+    /// The same, and records have tagged fields.
+    V1 = 1,
+    /// Each transaction has its own epoch, and a partition's leader adds the partition (KIP-890).
+    V2 = 2,
+}
+
+impl TransactionVersion {
+    /// The version with this number, or the nearest one.
+    #[must_use]
+    pub fn of_level(level: i16) -> Self {
+        match level {
+            ..=0 => Self::V0,
+            1 => Self::V1,
+            2.. => Self::V2,
+        }
+    }
+
+    /// The rules of a request in `version`, if its API has those of version 2 from `since` on.
+    #[must_use]
+    pub fn of_request(version: i16, since: i16) -> Self {
+        if version >= since { Self::V2 } else { Self::V0 }
+    }
+
+    /// The number in records and requests.
+    #[must_use]
+    pub fn level(self) -> i8 {
+        self as i8
+    }
+
+    /// Whether the end of a transaction raises the producer's epoch.
+    #[must_use]
+    pub fn bumps_epoch(self) -> bool {
+        self == Self::V2
+    }
 }
 
 /// The configuration of a transaction coordinator.
@@ -94,6 +144,10 @@ pub enum TxnCoordinatorRequest {
         producer: ProducerIdAndEpoch,
         /// The partitions to add.
         partitions: BTreeSet<TxnTopicPartition>,
+        /// The rules of the request.
+        version: TransactionVersion,
+        /// How long it may wait for a pending change, before it gets CONCURRENT_TRANSACTIONS.
+        wait_ms_max: i64,
     },
     /// Checks whether partitions are part of the transaction (KIP-890). Returns
     /// [`TxnCoordinatorResponse::Verified`].
@@ -106,7 +160,7 @@ pub enum TxnCoordinatorRequest {
         partitions: BTreeSet<TxnTopicPartition>,
     },
     /// Ends the transaction. Returns [`TxnCoordinatorResponse::Done`] once the decision is recorded; markers
-    /// are written afterwards.
+    /// are written afterwards. Version 2 returns [`TxnCoordinatorResponse::Producer`], for the next transaction.
     EndTransaction {
         /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
@@ -114,6 +168,8 @@ pub enum TxnCoordinatorRequest {
         producer: ProducerIdAndEpoch,
         /// Commit or abort.
         result: TransactionResult,
+        /// The rules of the request.
+        version: TransactionVersion,
     },
     /// Describes a transactional id. Returns [`TxnCoordinatorResponse::Described`].
     Describe(Arc<str>),
@@ -176,6 +232,9 @@ pub enum TxnCoordinatorEffect {
     /// Allocate a new producer id. The result is passed to [`TransactionCoordinator::on_producer_id`] with the
     /// token.
     ProducerId(CoordinatorRequestId),
+    /// Allocate the producer id with which this transactional id continues after its last epoch. The result is
+    /// passed to [`TransactionCoordinator::on_next_producer_id`].
+    NextProducerId(Arc<str>),
     /// Write markers. The results are passed to [`TransactionCoordinator::on_markers`].
     WriteMarkers(TxnMarkersToWrite),
     /// Log that the transaction of this id has exceeded its timeout, and is being aborted.
@@ -195,6 +254,8 @@ pub struct TxnMarkersToWrite {
     pub producer: ProducerIdAndEpoch,
     /// Commit or abort.
     pub result: TransactionResult,
+    /// The rules by which the transaction has ended.
+    pub version: TransactionVersion,
     /// The coordinator epoch in the markers.
     pub coordinator_epoch: LeaderEpoch,
     /// The partitions to write to.

@@ -271,6 +271,10 @@ series! {
         "Groups here whose members have their assignments.";
     NumGroupsEmpty = mbean_gauge(GROUPS, "NumGroupsEmpty"), [],
         "Groups here without members.";
+    GroupCount = gauge("kafka_server_group_coordinator_metrics_group_count"), [protocol],
+        "Groups here, by their protocol.";
+    ConsumerGroupCount = gauge("kafka_server_group_coordinator_metrics_consumer_group_count"), [state],
+        "Groups of the protocol `consumer` here, by their state.";
     NumGroupsDead = mbean_gauge(GROUPS, "NumGroupsDead"), [],
         "Groups here that are being removed.";
     NumGroupsPreparingRebalance = mbean_gauge(GROUPS, "NumGroupsPreparingRebalance"), [],

@@ -81,7 +81,7 @@ async fn redeem_at(shard: &Shard, node: BrokerId, ticket: &str) -> Result<(), St
     };
     let encode = |encoder: &mut _, version| request.encode(encoder, version);
     let peers = &ShardCoordinators::of(shard).peers;
-    let sent = peers.try_send_request(shard, node, (ApiKey::ApiVersions, 3), encode);
+    let sent = peers.try_send_request(shard, node, (ApiKey::ApiVersions, 3..=3), encode);
     let FirstFinishedFutureOutput::A(received) =
         first_of(sent, ring::timer::sleep(REDEEM_TIMEOUT)).await
     else {

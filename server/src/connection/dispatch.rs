@@ -191,6 +191,9 @@ fn parse(
             false => disabled(key),
         });
     }
+    if key != ApiKey::ApiVersions && version > handle::version_max(key, &shard.node) {
+        return Err(format!("{key:?} version {version} is not supported"));
+    }
     let of_controller = shard
         .node
         .is_kraft_controller()
@@ -226,6 +229,7 @@ fn parse(
     let quotas = connection.throttle.begin(&shard.quotas, &begun);
     let correlation_id = header.correlation_id;
     let request = ApiRequest {
+        is_forwarded: false,
         quotas,
         metrics: HandlerMetricLabelAndRemoteTime::default(),
         body_at,

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use coordinator::state_machine::ProducerIdAndEpoch;
+use coordinator::transaction::TransactionVersion;
 use engine::append::AppendOrigin;
 use protocol::batch::control::{EndTransactionMarker, TransactionResult};
 use protocol::error::ErrorCode;
@@ -28,6 +29,8 @@ pub struct TxnMarker {
     pub producer: ProducerIdAndEpoch,
     pub result: TransactionResult,
     pub coordinator_epoch: i32,
+    /// The rules by which the transaction has ended, if the coordinator has sent them.
+    pub version: TransactionVersion,
 }
 
 /// Appends markers to the partitions of one shard. Returns an error code for each.
@@ -82,7 +85,7 @@ impl ShardRequest for AppendTxnMarkersShardRequest {
                         }
                         gather.put(slot, appended.err().unwrap_or(ErrorCode::None));
                     });
-                    partition.append(marker.batch(), AppendOrigin::Coordinator, wait);
+                    partition.append(marker.batch(), marker.origin(), wait);
                 }
             }
         }
@@ -90,6 +93,13 @@ impl ShardRequest for AppendTxnMarkersShardRequest {
 }
 
 impl TxnMarker {
+    fn origin(&self) -> AppendOrigin {
+        match self.version.bumps_epoch() {
+            true => AppendOrigin::NextEpochMarker,
+            false => AppendOrigin::Coordinator,
+        }
+    }
+
     fn batch(&self) -> Bytes {
         let end = EndTransactionMarker {
             result: self.result,

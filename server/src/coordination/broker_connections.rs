@@ -6,6 +6,7 @@
 
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 use protocol::api::ApiKey;
@@ -40,17 +41,17 @@ pub struct CoordinatorToBrokerConnections {
 }
 
 impl CoordinatorToBrokerConnections {
-    /// Sends a request, and waits for the response up to `request.timeout.ms`. The first failure of a
-    /// broker is logged.
+    /// Sends a request in the newest of `versions` that the broker has, and waits for the response up to
+    /// `request.timeout.ms`. The first failure of a broker is logged.
     pub async fn send_request(
         &self,
         shard: &Shard,
         broker: BrokerId,
-        (api, version): (ApiKey, i16),
+        (api, versions): (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Result<UndecodedInterBrokerResponse, CoordinatorToBrokerRequestError> {
         let response = self
-            .try_send_request(shard, broker, (api, version), encode)
+            .try_send_request(shard, broker, (api, versions), encode)
             .await;
         match &response {
             Ok(_) | Err(CoordinatorToBrokerRequestError::Unsupported(..)) => {
@@ -75,7 +76,7 @@ impl CoordinatorToBrokerConnections {
         &self,
         shard: &Shard,
         broker: BrokerId,
-        (api, version): (ApiKey, i16),
+        (api, versions): (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Result<UndecodedInterBrokerResponse, CoordinatorToBrokerRequestError> {
         let known = self.connected.borrow().get(&(broker, api)).cloned();
@@ -92,10 +93,10 @@ impl CoordinatorToBrokerConnections {
                 peer
             }
         };
+        let unsupported = CoordinatorToBrokerRequestError::Unsupported(api, *versions.start());
         let supported = peer.versions_of(api);
-        if !supported.is_some_and(|versions| versions.contains(&version)) {
-            return Err(CoordinatorToBrokerRequestError::Unsupported(api, version));
-        }
+        let newest = supported.and_then(|it| versions.rev().find(|version| it.contains(version)));
+        let version = newest.ok_or(unsupported)?;
         let pending = peer.connection.send_request(api, version, encode)?;
         Ok(pending.response(shard.config.request_timeout).await?)
     }

@@ -294,6 +294,7 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorDriver<C> {
         let now = self.now();
         let mut state = self.state.borrow_mut();
         let state = &mut *state;
+        state.machine.follow_metadata(&self.shard);
         match event {
             CoordinatorEvent::Loaded => {
                 if state.stage == CoordinatorLifecycle::Loading {
@@ -346,11 +347,14 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorDriver<C> {
     fn log_append(&self, result: Result<Offset, ErrorCode>) {
         static FAILURES: LineLimit = LineLimit::few();
         match result {
-            Ok(_) | Err(ErrorCode::NotLeaderOrFollower) => tracing::debug!(
-                partition = %self.partition.name(),
-                ?result,
-                "an append of a coordinator has ended"
-            ),
+            // An old epoch is the client's error, and is returned to it.
+            Ok(_) | Err(ErrorCode::NotLeaderOrFollower | ErrorCode::InvalidProducerEpoch) => {
+                tracing::debug!(
+                    partition = %self.partition.name(),
+                    ?result,
+                    "an append of a coordinator has ended"
+                )
+            }
             Err(error) => {
                 if let Some(more) = FAILURES.due((C::TOPIC, error)) {
                     tracing::warn!(

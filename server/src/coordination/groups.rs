@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 pub use coordinator::group::GroupCoordinator;
 use coordinator::group::GroupCoordinatorSettings;
+use coordinator::group::consumer::{self, Assignor};
 use coordinator::group::logged_events::GroupRebalanceLogMessage;
 use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use coordinator::transaction::TxnTopicPartition;
@@ -11,6 +12,7 @@ use engine::append::AppendOrigin;
 use protocol::error::ErrorCode;
 use protocol::topic_name::CONSUMER_OFFSETS;
 
+use super::group_cluster::ShardCluster;
 use super::internal_topic::partition_of;
 use super::{
     CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDriversByPartition,
@@ -21,6 +23,7 @@ use crate::coordination::ShardCoordinators;
 use crate::coordination::transactional_append::{
     BeginTxnVerificationShardRequest, ProduceTransaction,
 };
+use crate::logging::rate_limit::LineLimit;
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::{STEPS_MAX, Shard};
@@ -28,9 +31,9 @@ use crate::shard::{STEPS_MAX, Shard};
 impl HostedCoordinatorStateMachine for GroupCoordinator {
     const TOPIC: &'static str = CONSUMER_OFFSETS;
 
-    fn new(shard: &Shard, _partition: &Partition) -> Self {
+    fn new(shard: &Rc<Shard>, _partition: &Partition) -> Self {
         let settings = &shard.config.groups;
-        GroupCoordinator::new(GroupCoordinatorSettings {
+        let settings = GroupCoordinatorSettings {
             session_timeout_min: settings.session_timeout_min,
             session_timeout_max: settings.session_timeout_max,
             initial_rebalance_delay: settings.initial_rebalance_delay,
@@ -39,7 +42,9 @@ impl HostedCoordinatorStateMachine for GroupCoordinator {
             offsets_retention: settings.offsets_retention,
             offsets_retention_check_interval: settings.offsets_retention_check_interval,
             steps_max: STEPS_MAX,
-        })
+            consumer: consumer_settings(&settings.consumer),
+        };
+        GroupCoordinator::in_cluster(settings, Rc::new(ShardCluster::new(shard.clone())))
     }
 
     fn drivers(shard: &Shard) -> &CoordinatorDriversByPartition<Self> {
@@ -55,6 +60,26 @@ impl HostedCoordinatorStateMachine for GroupCoordinator {
 
     fn carry_out(_driver: &Rc<CoordinatorDriver<Self>>, report: GroupRebalanceLogMessage) {
         super::rebalance_logging::log(&report);
+    }
+}
+
+fn consumer_settings(settings: &config::ConsumerGroupSettings) -> consumer::Settings {
+    static UNKNOWN: LineLimit = LineLimit::few();
+    let mut assignors = Vec::new();
+    for name in &settings.assignors {
+        assignors.extend(Assignor::parse(name));
+        if Assignor::parse(name).is_none()
+            && let Some(more) = UNKNOWN.due(name)
+        {
+            tracing::warn!(%name, "ignoring an entry of group.consumer.assignors: only uniform and range exist{more}");
+        }
+    }
+    consumer::Settings {
+        members_max: settings.members_max,
+        assignors,
+        may_upgrade: settings.may_upgrade,
+        may_downgrade: settings.may_downgrade,
+        expression_refresh_ms: settings.expression_refresh_ms,
     }
 }
 
@@ -93,23 +118,22 @@ async fn verified_origin(
     key: TopicIdPartition,
     transaction: &ProduceTransaction,
 ) -> Result<AppendOrigin, ErrorCode> {
-    if !shard
-        .borrow_live()
-        .transactions
-        .partition_verification_enable
-    {
+    if !transaction.needs_coordinator(shard) {
         return Ok(AppendOrigin::Coordinator);
     }
-    let producer = transaction.producer;
-    let begin = BeginTxnVerificationShardRequest { key, producer };
+    let (producer, version) = (transaction.producer, transaction.version);
+    let begin = BeginTxnVerificationShardRequest {
+        key,
+        producer,
+        version,
+    };
     let guard = shard.send_request(shard.owner(&key), begin).await?;
     if guard.is_some() {
         let offsets = TxnTopicPartition {
             topic: CONSUMER_OFFSETS.into(),
             partition: key.partition,
         };
-        let (id, partitions) = (&transaction.transactional_id, [offsets].into());
-        let rejections = transactions::verify(shard, id, producer, partitions).await;
+        let rejections = transactions::verify(shard, transaction, [offsets].into()).await;
         let rejections = rejections.map_err(|error| transaction.client_error(error))?;
         if let Some((_, error)) = rejections.first() {
             return Err(transaction.client_error(*error));

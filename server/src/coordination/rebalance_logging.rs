@@ -22,8 +22,10 @@ pub fn log(report: &GroupRebalanceLogMessage) {
         RebalanceEvent::Replaced(cause) => ("a group continues without a rebalance", Some(cause)),
         RebalanceEvent::Stable { .. } => ("a group is stable after its rebalance", None),
         RebalanceEvent::Empty => ("a group is empty after its rebalance", None),
+        RebalanceEvent::Upgraded => ("a classic group has become a consumer group", None),
+        RebalanceEvent::Downgraded => ("a consumer group becomes a classic group", None),
         RebalanceEvent::Unsupported => (
-            "refused to join or delete a consumer, share or streams group of Kafka 4: use another group.id, or \
+            "refused to join or delete a share or streams group of Kafka 4: use another group.id, or \
              delete the group while Kafka is its coordinator",
             None,
         ),
@@ -66,6 +68,10 @@ fn reason(kind: RebalanceCauseKind) -> String {
         RebalanceCauseKind::SyncMissed => {
             "a member did not request its assignment within its rebalance timeout"
         }
+        RebalanceCauseKind::RevocationMissed => {
+            "a member did not give up partitions within its rebalance timeout (max.poll.interval.ms)"
+        }
+        RebalanceCauseKind::TopicsChanged => "its topics have changed",
         RebalanceCauseKind::TooManyMembers => "it has more than group.max.size members",
         RebalanceCauseKind::NotStored(error) => {
             return format!("its state could not be stored: {}", error.name());

@@ -28,6 +28,7 @@ pub async fn write_markers(
         producer: markers.producer,
         result: markers.result,
         coordinator_epoch: markers.coordinator_epoch.0,
+        version: markers.version,
     };
     let mut results = Vec::with_capacity(markers.partitions.len());
     let mut by_leader: BTreeMap<BrokerId, Vec<TxnTopicPartition>> = BTreeMap::new();
@@ -107,6 +108,7 @@ fn request(marker: TxnMarker, partitions: &[TxnTopicPartition]) -> WriteTxnMarke
             transaction_result: marker.result == TransactionResult::Commit,
             topics: topics.collect(),
             coordinator_epoch: marker.coordinator_epoch,
+            transaction_version: marker.version.level(),
         }],
     }
 }

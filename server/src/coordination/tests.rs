@@ -153,10 +153,12 @@ impl Broker {
             topics: vec![OffsetCommitRequestTopic {
                 name: "t".into(),
                 partitions: vec![partition],
+                ..Default::default()
             }],
             ..Default::default()
         };
         let commit = OffsetCommitWithSizeLimit {
+            version: 8,
             request,
             batch_bytes_max: None,
         };
@@ -206,6 +208,8 @@ impl Broker {
     /// The committed offset of `t`-0.
     async fn committed(&self) -> Result<Option<i64>, ErrorCode> {
         let fetch = SingleGroupOffsetFetchRequest {
+            member: None,
+            member_epoch: -1,
             group: "g".to_owned(),
             topics: None,
             require_stable: false,

@@ -1,6 +1,6 @@
 //! Appends transactional batches of a produce request. If a transaction has not written to a
 //! partition yet, the transaction coordinator first confirms that it includes the partition
-//! (KIP-890).
+//! (KIP-890). With version 2 the coordinator adds the partition instead.
 //!
 //! The owning shard appends a batch if its transaction is open in the partition. Otherwise it
 //! returns the batch with a guard, and the batch is sent again with that guard after the
@@ -12,9 +12,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use coordinator::state_machine::ProducerIdAndEpoch;
-use coordinator::transaction::TxnTopicPartition;
-use engine::VerificationGuard;
+use coordinator::transaction::{TransactionVersion, TxnTopicPartition};
 use engine::append::AppendOrigin;
+use engine::{BatchToVerify, VerificationGuard};
 use protocol::batch::BatchHeader;
 use protocol::error::ErrorCode;
 
@@ -37,9 +37,20 @@ pub struct ProduceTransaction {
     pub producer: ProducerIdAndEpoch,
     /// Whether the client supports the error TRANSACTION_ABORTABLE.
     pub supports_abortable: bool,
+    /// The rules of the request.
+    pub version: TransactionVersion,
 }
 
 impl ProduceTransaction {
+    /// Whether the coordinator is asked before the first batch in a partition. Adding cannot be disabled.
+    pub fn needs_coordinator(&self, shard: &Shard) -> bool {
+        self.version.bumps_epoch()
+            || shard
+                .borrow_live()
+                .transactions
+                .partition_verification_enable
+    }
+
     /// The error code for the client if the coordinator did not confirm the transaction.
     pub fn client_error(&self, error: ErrorCode) -> ErrorCode {
         match error {
@@ -67,6 +78,7 @@ enum TxnAppendFirstAttemptResult {
 /// order; the outcomes of the appends follow through `outcomes`.
 struct TxnAppendShardRequest {
     partitions: AppendShardRequest,
+    version: TransactionVersion,
     number: usize,
     outcomes: ShardResponseAddress<Vec<AppendOutcome>>,
 }
@@ -88,6 +100,7 @@ pub async fn append(
         promised.push(pending);
         TxnAppendShardRequest {
             partitions: shard_request(partitions),
+            version: transaction.version,
             number: promised.len() - 1,
             outcomes,
         }
@@ -157,8 +170,7 @@ async fn rejections(
     if names.is_empty() {
         return attempts.iter().map(|_| None).collect();
     }
-    let (id, producer) = (&transaction.transactional_id, transaction.producer);
-    let verified = transactions::verify(shard, id, producer, names).await;
+    let verified = transactions::verify(shard, transaction, names).await;
     let rejection = |attempt: &TxnAppendFirstAttemptResult| {
         let name = name(attempt)?;
         match &verified {
@@ -180,7 +192,12 @@ fn rejected(transaction: &ProduceTransaction, error: ErrorCode) -> AppendOutcome
             ErrorCode::InvalidTxnState,
             "Partition was not added to the transaction".to_owned(),
         ),
+        // Clients of version 2 expect it.
+        error @ ErrorCode::ConcurrentTransactions if transaction.version.bumps_epoch() => {
+            return AppendOutcome::rejected(error);
+        }
         ErrorCode::ConcurrentTransactions
+        | ErrorCode::OperationNotAttempted
         | ErrorCode::CoordinatorLoadInProgress
         | ErrorCode::CoordinatorNotAvailable
         | ErrorCode::NotCoordinator => (
@@ -211,7 +228,7 @@ impl ShardRequest for TxnAppendShardRequest {
         let mut attempts = Vec::with_capacity(shard_request.partitions.len());
         let mut verified = Vec::new();
         for part in std::mem::take(&mut shard_request.partitions) {
-            attempts.push(match guard_of(shard, &part) {
+            attempts.push(match guard_of(shard, &part, self.version) {
                 Some(guard) => TxnAppendFirstAttemptResult::Unverified(PartitionToAppend {
                     origin: AppendOrigin::Guarded(guard),
                     ..part
@@ -235,17 +252,24 @@ impl ShardRequest for TxnAppendShardRequest {
 }
 
 /// Begins a verification if the partition needs one, and returns its guard.
-fn guard_of(shard: &Rc<Shard>, part: &PartitionToAppend) -> Option<VerificationGuard> {
+fn guard_of(
+    shard: &Rc<Shard>,
+    part: &PartitionToAppend,
+    version: TransactionVersion,
+) -> Option<VerificationGuard> {
     let header = BatchHeader::parse(&part.batches).ok()?;
     if part.origin != AppendOrigin::Client || !header.attributes.is_transactional() {
         return None;
     }
     let partition = shard.partition(&part.key)?;
     partition.leader().ok()?;
-    let begun = partition.with_log(|log| {
-        let (producer, epoch) = (header.producer_id, header.producer_epoch);
-        log.begin_verification(producer, epoch, header.base_sequence, clock::now_ms())
-    });
+    let batch = BatchToVerify {
+        producer: header.producer_id,
+        epoch: header.producer_epoch,
+        sequence: header.base_sequence,
+        has_own_epoch: version.bumps_epoch(),
+    };
+    let begun = partition.with_log(|log| log.begin_verification(batch, clock::now_ms()));
     begun.ok()?
 }
 
@@ -254,6 +278,7 @@ fn guard_of(shard: &Rc<Shard>, part: &PartitionToAppend) -> Option<VerificationG
 pub struct BeginTxnVerificationShardRequest {
     pub key: TopicIdPartition,
     pub producer: ProducerIdAndEpoch,
+    pub version: TransactionVersion,
 }
 
 impl ShardRequest for BeginTxnVerificationShardRequest {
@@ -263,10 +288,14 @@ impl ShardRequest for BeginTxnVerificationShardRequest {
         let partition = shard.partition(&self.key);
         let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower);
         done.put(partition.and_then(|partition| {
-            let ProducerIdAndEpoch { id, epoch } = self.producer;
-            let now = clock::now_ms();
+            let batch = BatchToVerify {
+                producer: self.producer.id,
+                epoch: self.producer.epoch,
+                sequence: NO_SEQUENCE,
+                has_own_epoch: self.version.bumps_epoch(),
+            };
             partition.leader()?;
-            partition.with_log(|log| log.begin_verification(id, epoch, NO_SEQUENCE, now))
+            partition.with_log(|log| log.begin_verification(batch, clock::now_ms()))
         }));
     }
 }

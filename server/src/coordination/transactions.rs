@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use coordinator::state_machine::ProducerIdAndEpoch;
+use controller::image::TRANSACTION_VERSION;
 pub use coordinator::transaction::TransactionCoordinator as Transactions;
 use coordinator::transaction::{
-    TxnCoordinatorEffect, TxnCoordinatorRequest, TxnCoordinatorResponse, TxnCoordinatorSettings,
-    TxnTopicPartition,
+    TransactionVersion, TxnCoordinatorEffect, TxnCoordinatorRequest, TxnCoordinatorResponse,
+    TxnCoordinatorSettings, TxnTopicPartition,
 };
 use protocol::batch::Compression;
 use protocol::error::ErrorCode;
@@ -17,19 +17,20 @@ use protocol::topic_name::TRANSACTION_STATE;
 use super::internal_topic::{leader_of, partition_of};
 use super::{
     CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDriversByPartition,
-    HostedCoordinatorStateMachine, ShardCoordinators, call_coordinator, remote_verification,
-    send_markers,
+    HostedCoordinatorStateMachine, ShardCoordinators, call_coordinator, call_coordinators,
+    remote_verification, send_markers,
 };
 use crate::coordination::producer_ids::ProducerIdManager;
+use crate::coordination::transactional_append::ProduceTransaction;
 use crate::logging::rate_limit::LineLimit;
 use crate::logging::text::Quoted;
-use crate::partition::Partition;
+use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 
 impl HostedCoordinatorStateMachine for Transactions {
     const TOPIC: &'static str = TRANSACTION_STATE;
 
-    fn new(shard: &Shard, partition: &Partition) -> Self {
+    fn new(shard: &Rc<Shard>, partition: &Partition) -> Self {
         let settings = &shard.config.transactions;
         let millis = |duration: std::time::Duration| duration.as_millis() as i64;
         // Without a log nothing can be written.
@@ -56,6 +57,11 @@ impl HostedCoordinatorStateMachine for Transactions {
         }
     }
 
+    fn follow_metadata(&mut self, shard: &Shard) {
+        let level = shard.image().feature(TRANSACTION_VERSION);
+        self.set_level(TransactionVersion::of_level(level.unwrap_or(0)));
+    }
+
     fn carry_out(driver: &Rc<CoordinatorDriver<Self>>, effect: TxnCoordinatorEffect) {
         let driver = driver.clone();
         match effect {
@@ -63,6 +69,12 @@ impl HostedCoordinatorStateMachine for Transactions {
                 let id = ProducerIdManager::next(&driver.shard).await;
                 driver.report_effect(move |machine, now, out| {
                     machine.on_producer_id(now, token, id, out);
+                });
+            }),
+            TxnCoordinatorEffect::NextProducerId(id) => ring::spawn(async move {
+                let next = ProducerIdManager::next(&driver.shard).await;
+                driver.report_effect(move |machine, now, out| {
+                    machine.on_next_producer_id(now, id, next, out);
                 });
             }),
             TxnCoordinatorEffect::WriteMarkers(markers) => ring::spawn(async move {
@@ -94,38 +106,88 @@ pub async fn send_request(
     id: &str,
     request: TxnCoordinatorRequest,
 ) -> Result<TxnCoordinatorResponse, ErrorCode> {
-    if let Some(rejection) = request.rejection(timeout_ms_max(shard)) {
-        return Err(rejection);
+    let key = partition_for(shard, id, &request)?;
+    accepted(call_coordinator::<Transactions>(shard, key, request).await?)
+}
+
+/// Sends requests to the coordinators of several transactional ids at the same time. The results are in their order.
+pub async fn send_requests(
+    shard: &Rc<Shard>,
+    requests: Vec<(&str, TxnCoordinatorRequest)>,
+) -> Vec<Result<TxnCoordinatorResponse, ErrorCode>> {
+    let (mut parts, mut checks) = (Vec::new(), Vec::new());
+    for (id, request) in requests {
+        checks.push(partition_for(shard, id, &request).map(|key| parts.push((key, request))));
     }
-    let key = partition_of(shard, TRANSACTION_STATE, id)?;
-    match call_coordinator::<Transactions>(shard, key, request).await? {
+    let mut responses = call_coordinators::<Transactions>(shard, parts)
+        .await
+        .into_iter();
+    let mut next = || responses.next().expect("one result for each request");
+    let results = checks.into_iter();
+    results
+        .map(|check| check.and_then(|()| accepted(next()?)))
+        .collect()
+}
+
+fn partition_for(
+    shard: &Rc<Shard>,
+    id: &str,
+    request: &TxnCoordinatorRequest,
+) -> Result<TopicIdPartition, ErrorCode> {
+    match request.rejection(timeout_ms_max(shard)) {
+        Some(rejection) => Err(rejection),
+        None => partition_of(shard, TRANSACTION_STATE, id),
+    }
+}
+
+fn accepted(response: TxnCoordinatorResponse) -> Result<TxnCoordinatorResponse, ErrorCode> {
+    match response {
         TxnCoordinatorResponse::Rejected(error) => Err(error),
         response => Ok(response),
     }
 }
 
-/// Verifies that partitions are part of a producer's transaction (KIP-890). Returns those that are
-/// not, with TRANSACTION_ABORTABLE, or an error if the coordinator could not verify them. It may be
-/// on another broker.
+/// The partitions that are not part of a transaction, with their errors, or an error for all.
+pub type Verification = Result<Vec<(TxnTopicPartition, ErrorCode)>, ErrorCode>;
+
+/// Verifies that partitions are part of a producer's transaction, or with version 2 adds them (KIP-890). The
+/// coordinator may be on another broker.
 pub async fn verify(
     shard: &Rc<Shard>,
-    id: &str,
-    producer: ProducerIdAndEpoch,
+    transaction: &ProduceTransaction,
     partitions: BTreeSet<TxnTopicPartition>,
-) -> Result<Vec<(TxnTopicPartition, ErrorCode)>, ErrorCode> {
+) -> Verification {
+    let (id, producer, version) = (
+        &transaction.transactional_id,
+        transaction.producer,
+        transaction.version,
+    );
     let key = partition_of(shard, TRANSACTION_STATE, id)?;
     let coordinator = leader_of(shard, TRANSACTION_STATE, key.partition);
     let coordinator = coordinator.map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
     if coordinator != shard.node.broker_id {
-        return remote_verification::send_request(shard, coordinator, id, producer, &partitions)
-            .await;
+        return remote_verification::verify(shard, coordinator, transaction, &partitions).await;
     }
-    let request = TxnCoordinatorRequest::VerifyPartitions {
-        transactional_id: id.into(),
-        producer,
-        partitions,
+    let request = match version.bumps_epoch() {
+        true => TxnCoordinatorRequest::AddPartitions {
+            transactional_id: id.clone(),
+            producer,
+            partitions,
+            version,
+            wait_ms_max: shard
+                .config
+                .transactions
+                .add_partitions_wait_max
+                .as_millis() as i64,
+        },
+        false => TxnCoordinatorRequest::VerifyPartitions {
+            transactional_id: id.clone(),
+            producer,
+            partitions,
+        },
     };
     match send_request(shard, id, request).await? {
+        TxnCoordinatorResponse::Done => Ok(Vec::new()),
         TxnCoordinatorResponse::Verified(mut results) => {
             results.retain(|(_, error)| *error != ErrorCode::None);
             Ok(results)

@@ -142,6 +142,7 @@ impl KraftLogDirOpener {
             vanished: Default::default(),
             replicas: Default::default(),
             requested: Mutex::default(),
+            cordoned: Mutex::default(),
             all,
         };
         Ok(Self {

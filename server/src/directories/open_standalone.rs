@@ -173,6 +173,7 @@ impl StandaloneLogDirOpener {
             former_ids: Vec::new(),
             replicas: Default::default(),
             requested: Mutex::default(),
+            cordoned: Mutex::default(),
             all: self.opened.into_iter().flatten().collect(),
         }
     }

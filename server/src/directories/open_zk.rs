@@ -159,6 +159,7 @@ impl ZkModeLogDirOpener {
             former_ids: Vec::new(),
             replicas: Default::default(),
             requested: Mutex::default(),
+            cordoned: Mutex::default(),
             all,
         };
         for n in self.quorum_copies {

@@ -273,10 +273,10 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
         ApiKey::DeleteGroups => api!(groups::delete_groups::handle, Changes, Resources),
         ApiKey::OffsetDelete => api!(groups::offset_delete::handle, Changes, Resources),
         ApiKey::ConsumerGroupHeartbeat => {
-            api!(groups::consumer_group::heartbeat, Free, Open)
+            api!(groups::consumer_group::heartbeat, Changes, Resources)
         }
         ApiKey::ConsumerGroupDescribe => {
-            api!(groups::consumer_group::describe, Reads, Open)
+            api!(groups::consumer_group::describe, Reads, Resources)
         }
         ApiKey::FindCoordinator => api!(
             groups::find_coordinator::handle,
@@ -442,7 +442,7 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
         ApiKey::DescribeDelegationToken => {
             api!(security::delegation_tokens::describe, Reads, Resources)
         }
-        // APIs of `handle/controller`, and those that Kafka 3.9 does not enable.
+        // APIs of `handle/controller`, and those of client metrics, share groups and streams groups.
         ApiKey::Vote
         | ApiKey::BeginQuorumEpoch
         | ApiKey::EndQuorumEpoch
@@ -462,6 +462,11 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
         | ApiKey::ReadShareGroupState
         | ApiKey::WriteShareGroupState
         | ApiKey::DeleteShareGroupState
-        | ApiKey::ReadShareGroupStateSummary => return None,
+        | ApiKey::ReadShareGroupStateSummary
+        | ApiKey::StreamsGroupHeartbeat
+        | ApiKey::StreamsGroupDescribe
+        | ApiKey::DescribeShareGroupOffsets
+        | ApiKey::AlterShareGroupOffsets
+        | ApiKey::DeleteShareGroupOffsets => return None,
     })
 }

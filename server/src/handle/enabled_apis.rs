@@ -27,8 +27,14 @@ pub fn is_enabled(key: ApiKey, node: &SharedNodeState) -> bool {
         && match node.zk_broker() {
             None => !needs_zookeeper,
             Some(status) if key == ApiKey::Envelope => status.migration().is_some(),
-            Some(_) => key.spec().on_zookeeper_broker,
+            Some(_) => key.spec().version_max_with_zookeeper.is_some(),
         }
+}
+
+/// The highest version of an enabled API. A broker in ZooKeeper mode has that of Kafka 3.9.
+pub fn version_max(key: ApiKey, node: &SharedNodeState) -> i16 {
+    let with_zookeeper = node.zk_broker().and(key.spec().version_max_with_zookeeper);
+    with_zookeeper.unwrap_or(key.spec().version_max)
 }
 
 /// The APIs for ApiVersions. Of those that go to a KRaft controller, only the versions that it has too.
@@ -36,9 +42,15 @@ pub fn advertised(node: &SharedNodeState) -> Vec<ApiVersion> {
     let status = node.kraft_control();
     let of_controller = status.and_then(|status| status.controller_api_versions());
     let enabled = API_TABLE.iter().filter(|spec| is_enabled(spec.key, node));
-    let advertised = enabled.filter_map(|spec| match &of_controller {
-        Some(of_controller) if is_forwarded(spec.key) => intersection(spec, of_controller),
-        _ => Some(all_versions(spec)),
+    let advertised = enabled.filter_map(|spec| {
+        let spec = &ApiSpec {
+            version_max: version_max(spec.key, node),
+            ..*spec
+        };
+        match &of_controller {
+            Some(of_controller) if is_forwarded(spec.key) => intersection(spec, of_controller),
+            _ => Some(all_versions(spec)),
+        }
     });
     advertised.collect()
 }

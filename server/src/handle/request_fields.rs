@@ -27,6 +27,7 @@ pub fn authorized_topic<'i>(
 pub fn config_resource(resource_type: i8, name: &str) -> AclResource<'_> {
     match ConfigResourceType::from_wire(resource_type) {
         Some(ConfigResourceType::Topic) => AclResource::Topic(name),
+        Some(ConfigResourceType::Group) => AclResource::Group(name),
         _ => AclResource::Cluster,
     }
 }

@@ -12,7 +12,7 @@ const NOTES: &[(&[ApiKey], &str)] = &[
             ApiKey::ConsumerGroupHeartbeat,
             ApiKey::ConsumerGroupDescribe,
         ],
-        "returns UNSUPPORTED_VERSION, as Kafka 3.9 does with its default settings",
+        "returns UNSUPPORTED_VERSION unless `group.version` is 1",
     ),
     (
         &[
@@ -84,19 +84,25 @@ const NOT_SERVED: &[(&[ApiKey], &str)] = &[
             ApiKey::WriteShareGroupState,
             ApiKey::DeleteShareGroupState,
             ApiKey::ReadShareGroupStateSummary,
+            ApiKey::DescribeShareGroupOffsets,
+            ApiKey::AlterShareGroupOffsets,
+            ApiKey::DeleteShareGroupOffsets,
         ],
-        "share groups (KIP-932) are not enabled in Kafka 3.9 either",
+        "share groups (KIP-932)",
+    ),
+    (
+        &[ApiKey::StreamsGroupHeartbeat, ApiKey::StreamsGroupDescribe],
+        "streams groups (KIP-1071)",
     ),
 ];
 
 fn row(spec: &ApiSpec) -> String {
     let versions = format!("{} to {}", spec.version_min, spec.version_max);
-    let of_kafka = match spec.on_zookeeper_broker {
-        true => versions.clone(),
-        // Version 2 is that of Kafka 4.0.
-        false if spec.key == ApiKey::Vote => "0 to 1 (KRaft)".to_owned(),
-        false => format!("{versions} (KRaft)"),
-    };
+    let with_zookeeper = spec
+        .version_max_with_zookeeper
+        .map_or("no".to_owned(), |max| {
+            format!("{} to {max}", spec.version_min)
+        });
     let text_of = |list: &[(&[ApiKey], &'static str)]| {
         let entry = list.iter().find(|(keys, _)| keys.contains(&spec.key));
         entry.map(|(_, text)| *text)
@@ -110,12 +116,16 @@ fn row(spec: &ApiSpec) -> String {
         ),
     };
     let key = spec.key as i16;
-    format!("| {key} | {} | {of_kafka} | {here} | {note} |", spec.name)
+    format!(
+        "| {key} | {} | {with_zookeeper} | {here} | {note} |",
+        spec.name
+    )
 }
 
 #[test]
 fn the_table_of_apis_is_current() {
-    let mut table = "\n| key | API | Kafka 3.9 | chiplog | |\n|---|---|---|---|---|\n".to_owned();
+    let mut table =
+        "\n| key | API | with ZooKeeper | otherwise | |\n|---|---|---|---|---|\n".to_owned();
     for spec in &API_TABLE {
         writeln!(table, "{}", row(spec)).expect("a string takes everything");
     }

@@ -45,6 +45,9 @@ pub fn start(
 ) {
     ring::spawn(publish_forever(shard.clone(), settings.clone()));
     ring::spawn(register(shard.clone(), endpoints));
+    if settings.joins_by_itself {
+        ring::spawn(super::auto_join::join_forever(shard.clone()));
+    }
     ring::spawn(fence_forever(shard.clone()));
     ring::spawn(super::describe_voters::serve_forever(status_of(shard)));
     ring::spawn(super::watch_log_comparisons::watch_forever(shard.clone()));
@@ -185,17 +188,19 @@ async fn register(shard: Rc<Shard>, endpoints: Vec<AdvertisedEndpoint>) {
         port: it.port,
         security_protocol: it.security_protocol,
     });
-    let features = supported_features(None).map(|(name, min, max)| Feature {
-        name: name.into(),
-        min_supported_version: min,
-        max_supported_version: max,
-    });
+    let features = supported_features(None)
+        .into_iter()
+        .map(|(name, min, max)| Feature {
+            name: name.into(),
+            min_supported_version: min,
+            max_supported_version: max,
+        });
     let request = ControllerRegistrationRequest {
         controller_id: shard.node.broker_id.0,
         incarnation_id: random_uuid(),
         zk_migration_ready: false,
         listeners: listeners.collect(),
-        features: features.into(),
+        features: features.collect(),
     };
     let (status, voter) = (status_of(&shard), KraftVoterHandle::of(&shard));
     let began = ring::timer::now();

@@ -26,6 +26,9 @@ const INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// The longest pause after a failure.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
+/// The first version of the request with cordoned directories.
+const CORDONS_SINCE: i16 = 2;
+
 /// Why the broker's session cannot go on.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum KraftHeartbeatError {
@@ -55,6 +58,7 @@ struct KraftHeartbeatUrgentState {
     is_ready_to_unfence: bool,
     is_leaving: bool,
     failed_directories: Vec<Uuid>,
+    cordoned_directories: Option<Vec<Uuid>>,
     requests: u64,
 }
 
@@ -64,6 +68,7 @@ impl KraftHeartbeatUrgentState {
             is_ready_to_unfence: status.is_ready_to_unfence(),
             is_leaving: status.is_leaving(),
             failed_directories: status.failed_directories(),
+            cordoned_directories: status.cordoned_directories(),
             requests: status.heartbeat_requests(),
         }
     }
@@ -166,6 +171,8 @@ async fn send(
             want_fence: !state.is_ready_to_unfence,
             want_shut_down: state.is_leaving,
             offline_log_dirs: state.failed_directories.clone(),
+            cordoned_log_dirs: (state.cordoned_directories.clone())
+                .filter(|_| version >= CORDONS_SINCE),
             chiplog_min_insync_replicas: registration.min_insync_replicas,
             chiplog_compares_logs: !registration.is_migrating(),
             chiplog_log_ends: status.log_ends(),

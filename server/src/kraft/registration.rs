@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use config::kraft::KraftControllerAddress;
+use controller::features;
 use controller::image::{AdvertisedEndpoint, KRAFT_VERSION, METADATA_VERSION};
-use controller::standalone_bootstrap::METADATA_VERSION_LEVEL;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
@@ -268,10 +268,15 @@ impl KraftBrokerRegistration {
 }
 
 /// The features that the broker claims, each with its lowest and highest level.
-pub(super) fn supported_features(migrating_zk_level: Option<i16>) -> [(&'static str, i16, i16); 2] {
-    let all = (METADATA_VERSION_LEVEL_MIN, METADATA_VERSION_LEVEL);
-    let (min, max) = migrating_zk_level.map_or(all, |level| (level, level));
-    [(KRAFT_VERSION, 0, 1), (METADATA_VERSION, min, max)]
+pub(super) fn supported_features(migrating_zk_level: Option<i16>) -> Vec<(&'static str, i16, i16)> {
+    if let Some(level) = migrating_zk_level {
+        return vec![(KRAFT_VERSION, 0, 1), (METADATA_VERSION, level, level)];
+    }
+    let claimed = features::claimed().map(|(name, min, max)| match name {
+        METADATA_VERSION => (name, METADATA_VERSION_LEVEL_MIN, max),
+        _ => (name, min, max),
+    });
+    claimed.collect()
 }
 
 /// Describes each finalized level that the broker does not claim. A feature that it does not name counts

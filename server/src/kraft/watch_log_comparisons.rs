@@ -68,7 +68,7 @@ pub fn elected_by(image: &MetadataImage, records: &[MetadataRecord]) -> BTreeMap
             && let Some(topic) = image.topic_by_id(change.topic_id)
             && let Some(before) = topic.partition(PartitionIndex(change.partition_id))
             && before.awaits_log_ends()
-            && (!before.unclean.is_empty() || !before.isr.contains(&BrokerId(change.leader)))
+            && (!before.unclean.is_empty() || !before.last_isr().contains(&BrokerId(change.leader)))
         {
             let names = elected.entry(change.leader).or_default();
             names.push(format!("{}-{}", topic.name, change.partition_id));

@@ -5,8 +5,8 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::MetadataImage;
 use controller::replica_directories::are_recorded;
+use controller::{MetadataImage, cordons};
 
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::shard::Shard;
@@ -16,6 +16,9 @@ pub async fn watch_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
     loop {
         let offset = status.installed_offset();
         on_image(&shard.image(), &status);
+        if cordons::are_recorded(&shard.image()) {
+            status.set_cordoned_directories(shard.node.directories.cordoned_ids());
+        }
         let changed = status.wait_until(|now| (now.installed_offset() != offset).then_some(()));
         changed.await;
     }

@@ -98,7 +98,8 @@ pub fn directory_due_for_controller(
         let is_settled = match state.leader {
             // The controller has compared the logs, and removed the mark.
             Some(leader) if leader == me => recorded.is_none(),
-            Some(_) => recorded == Some(mark),
+            // Kafka's controller keeps it eligible, so only the mark protects until it has caught up.
+            Some(_) => recorded == Some(mark) && !state.elr.contains(&me),
             None => false,
         };
         if is_candidate(me, state) && !is_settled {
@@ -118,7 +119,9 @@ pub fn directory_due_for_controller(
     // With each assignment Kafka's controller holds an election, on the directories from before it. A replica whose
     // directory was offline is therefore elected only by a second one.
     let is_active = image.broker(me).is_some_and(|it| it.is_active());
-    let could_lead = is_active && state.leader.is_none() && state.isr.contains(&me);
+    let could_lead = is_active
+        && state.leader.is_none()
+        && (state.isr.contains(&me) || state.is_last_or_in_elr(me));
     could_lead.then(|| key.assigned_to(directory))
 }
 
@@ -152,7 +155,7 @@ pub fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log
         return directories.deleted_logs().contains(partition);
     };
     if let Some(more) = LINES.due(partition) {
-        let role = if state.isr == [node.broker_id] {
+        let role = if state.last_isr() == [node.broker_id] {
             "last in-sync"
         } else {
             "eligible"
@@ -180,7 +183,8 @@ pub fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log
 
 /// Whether the replica of a starting broker can be elected without catching up, and others would have to follow it.
 pub fn is_candidate(broker: BrokerId, state: &PartitionImage) -> bool {
-    (state.isr == [broker] || state.eligible_leaders.contains(&broker)) && state.replicas.len() > 1
+    (state.is_last_or_in_elr(broker) || state.eligible_leaders.contains(&broker))
+        && state.replicas.len() > 1
 }
 
 fn waits_for(broker: BrokerId, state: &PartitionImage) -> bool {

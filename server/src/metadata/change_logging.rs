@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use config::dynamic;
 use controller::acls::{AclIndex, WILDCARD};
 use controller::image::{
-    ConfigOverrides, ConfigResourceType, MetadataDelta, MetadataImage, PartitionImage,
+    ConfigOverrides, ConfigResourceType, METADATA_VERSION, MetadataDelta, MetadataImage,
+    PartitionImage,
 };
-use controller::topic_config::topic_key;
+use controller::topic_config::{KAFKA_4_SEGMENT_BYTES_MIN, topic_key};
 
 use crate::logging::rate_limit::LineLimit;
 use crate::logging::text::Quoted;
@@ -74,6 +75,26 @@ pub fn log_settings(differences: &MetadataDelta<'_>, image: &MetadataImage) {
                 [config.before, config.after].map(|it| it.map_or(&none, |it| &**it));
             let changes = changes(*kind, before, after);
             tracing::info!(resource = ?kind, name = %Quoted(name), "settings were changed: {changes}{more}");
+            if image.feature(METADATA_VERSION).is_some() {
+                warn_of_small_segments(name, before, after);
+            }
+        }
+    }
+}
+
+fn warn_of_small_segments(name: &str, before: &ConfigOverrides, after: &ConfigOverrides) {
+    static SMALL: LineLimit = LineLimit::few();
+    for key in ["segment.bytes", "log.segment.bytes"] {
+        let changed = after.get(key).filter(|it| before.get(key) != Some(it));
+        if let Some(bytes) = changed.and_then(|it| it.trim().parse::<i64>().ok())
+            && bytes < KAFKA_4_SEGMENT_BYTES_MIN
+            && let Some(more) = SMALL.due(name)
+        {
+            tracing::warn!(
+                name = %Quoted(name),
+                "{key}={bytes} is less than {KAFKA_4_SEGMENT_BYTES_MIN}: raise it before Kafka 4 runs in this \
+                 cluster, which does not start with it{more}"
+            );
         }
     }
 }

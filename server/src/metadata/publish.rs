@@ -19,7 +19,7 @@ use crate::metadata::install_image::{
     DeleteReplacedTopicsShardRequest, InstallMetadataImageShardRequest,
     PrepareMetadataImageShardRequest, keys_in,
 };
-use crate::metadata::{assign_directories, change_logging};
+use crate::metadata::{assign_directories, change_logging, cordons};
 use crate::node::connection_limits;
 use crate::node::shard_placement::ReplicasToPlaceOnShards;
 use crate::partition::TopicIdPartition;
@@ -66,10 +66,12 @@ pub async fn publish_image(shard: &Rc<Shard>, image: Arc<MetadataImage>, offset:
             let live = shard.config.try_with_dynamic(&image);
             let live = live.map_or_else(|_| shard.live(), Arc::new);
             connection_limits::change(&shard.node.connection_limits, &live.connections);
+            shard.node.directories.cordon(&live.cordoned_log_dirs);
             live
         }
         false => shard.live(),
     };
+    cordons::record(shard, &image);
     shard.node.address_rates.set_image(&image);
     let partitions = Arc::new(differences.affected_partitions());
     let deleted: Arc<[_]> = differences.deleted_topics().cloned().collect();

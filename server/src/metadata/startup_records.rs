@@ -9,14 +9,16 @@ use controller::adopt_logs::{PartitionFoundInLogDir, adopt};
 use controller::replica_directories::{self, AssignedDirectory};
 use controller::standalone_bootstrap::{self, StandaloneBrokerRegistration};
 use controller::topics::internal::InternalTopicSettings;
-use controller::{MetadataImage, MetadataRecordsAndResponse};
+use controller::{MetadataImage, MetadataRecordsAndResponse, elr};
 use protocol::ids::BrokerId;
 
 use crate::entropy;
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
+use crate::metadata::cordons;
 use crate::metadata::store::{
     DECISIONS_MAX, MetadataStoreStartupError, MetadataWriteOutcome, StandaloneMetadataStore,
 };
+use crate::node::SharedNodeState;
 
 /// Registers the node, and elects it for the partitions that have no leader and that it may lead.
 pub fn register(
@@ -29,6 +31,28 @@ pub fn register(
         records: standalone_bootstrap::elect(image, node),
         outcome: (),
     })
+}
+
+/// Makes `min.insync.replicas` of the file the cluster's default, if eligible leader replicas need one.
+pub fn add_minimum(
+    store: &mut dyn StandaloneMetadataStore,
+    minimum: usize,
+) -> Result<(), MetadataStoreStartupError> {
+    commit(store, |image| MetadataRecordsAndResponse {
+        records: match image.has_elr() {
+            true => elr::safety_records(image, minimum),
+            false => Vec::new(),
+        },
+        outcome: (),
+    })
+}
+
+/// Records which log directories of the node are cordoned.
+pub fn record_cordons(
+    store: &mut dyn StandaloneMetadataStore,
+    node: &SharedNodeState,
+) -> Result<(), MetadataStoreStartupError> {
+    commit(store, |image| cordons::decide(node, image))
 }
 
 /// Stores the credentials of `--add-scram`, unless the cluster has others.

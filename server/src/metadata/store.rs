@@ -110,7 +110,7 @@ pub trait StandaloneMetadataStore: MetadataStore + Send {
 pub fn open(
     config: &ServerConfig,
     opening: &StandaloneLogDirOpener,
-) -> Result<Box<dyn StandaloneMetadataStore>, MetadataStoreStartupError> {
+) -> Result<Box<KraftMetadataLog>, MetadataStoreStartupError> {
     let settings = config.metadata_log.clone();
     let log = opening.open_metadata_log(Arc::new(settings.log_config()))?;
     let store = KraftMetadataLog::open(opening.cluster_id(), log, settings)?;

@@ -66,7 +66,7 @@ impl<'a> ConsumedTopicHighWatermarks<'a> {
                 };
                 if snapshot.leader.is_some() {
                     *slot = Some(snapshot.high_watermark);
-                } else if replica.metadata.isr.contains(&node.broker_id) {
+                } else if replica.metadata.last_isr().contains(&node.broker_id) {
                     *slot = (*slot).max(Some(snapshot.high_watermark));
                 }
             }

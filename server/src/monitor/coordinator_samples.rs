@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use coordinator::group::GroupState;
+use coordinator::group::{GroupState, consumer};
 use metrics::{MetricSamplesOfScrape, MetricSeries};
 
 use super::shard_snapshot::ShardStateMetricsSnapshot;
@@ -27,6 +27,22 @@ fn add_groups(samples: &mut MetricSamplesOfScrape, shards: &[ShardStateMetricsSn
         total += groups;
     }
     samples.add(MetricSeries::NumGroups, &[], total);
+    let mut consumer_total = 0;
+    for (n, state) in consumer::State::ALL.into_iter().enumerate() {
+        let groups: usize = shards.iter().map(|it| it.groups.consumer_by_state[n]).sum();
+        samples.add(
+            MetricSeries::ConsumerGroupCount,
+            &[(&state.name().to_lowercase()).into()],
+            groups,
+        );
+        consumer_total += groups;
+    }
+    samples.add(MetricSeries::GroupCount, &["classic".into()], total);
+    samples.add(
+        MetricSeries::GroupCount,
+        &["consumer".into()],
+        consumer_total,
+    );
 }
 
 fn add_transactions(samples: &mut MetricSamplesOfScrape, shards: &[ShardStateMetricsSnapshot]) {

@@ -93,7 +93,12 @@ impl ShardStateMetricsSnapshot {
             }
         }
         if self.groups.groups.len() == GROUPS_MAX {
-            let counted: usize = self.groups.by_state.iter().sum();
+            let counted: usize = self
+                .groups
+                .by_state
+                .iter()
+                .chain(&self.groups.consumer_by_state)
+                .sum();
             self.groups_omitted = counted.saturating_sub(GROUPS_MAX);
         }
     }

@@ -40,11 +40,8 @@ impl NodeReplicaEventCounters {
         for (before, after) in changed.filter(|(before, after)| before.id == after.id) {
             let partitions = after.partitions.differences(&before.partitions);
             let states = partitions.iter().filter_map(|it| it.before.zip(it.after));
-            let unclean = states.filter(|(before, after)| {
-                let is_outside =
-                    |id| !before.isr.contains(&id) && !before.eligible_leaders.contains(&id);
-                after.leader.is_some_and(is_outside)
-            });
+            let unclean = states
+                .filter(|(before, after)| after.leader.is_some_and(|id| !before.is_candidate(id)));
             self.standalone_unclean_elections.add(unclean.count());
         }
     }

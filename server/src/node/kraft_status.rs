@@ -43,6 +43,7 @@ pub struct KraftBrokerStatus {
     epoch: AtomicI64,
     installed_offset: AtomicI64,
     failed_directories: Mutex<Vec<Uuid>>,
+    cordoned_directories: Mutex<Option<Vec<Uuid>>>,
     log_ends: Mutex<Vec<ChiplogLogEnd>>,
     /// When the controller last accepted a heartbeat or the registration.
     last_heartbeat_at: Mutex<Option<Instant>>,
@@ -78,6 +79,7 @@ impl KraftBrokerStatus {
             epoch: AtomicI64::new(BrokerEpoch::NONE.0),
             installed_offset: AtomicI64::new(-1),
             failed_directories: Mutex::default(),
+            cordoned_directories: Mutex::default(),
             log_ends: Mutex::default(),
             last_heartbeat_at: Mutex::default(),
             heartbeat_requests: AtomicU64::new(0),
@@ -228,6 +230,19 @@ impl KraftBrokerStatus {
         if !failed.contains(&directory) {
             failed.push(directory);
             drop(failed);
+            self.wake();
+        }
+    }
+
+    /// `None` until the logs are loaded, and while the metadata.version has no cordoned directories.
+    pub fn cordoned_directories(&self) -> Option<Vec<Uuid>> {
+        locked(&self.cordoned_directories).clone()
+    }
+
+    /// Has all further heartbeats report these directories as cordoned.
+    pub fn set_cordoned_directories(&self, directories: Vec<Uuid>) {
+        let before = locked(&self.cordoned_directories).replace(directories.clone());
+        if before != Some(directories) {
             self.wake();
         }
     }

@@ -217,6 +217,7 @@ pub fn unassigned_partition() -> PartitionImage {
         partition_epoch: PartitionEpoch(-1),
         eligible_leaders: Vec::new(),
         unclean: Vec::new(),
+        elr: Vec::new(),
         last_eligible_leaders: Vec::new(),
     }
 }

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use protocol::batch::BatchHeader;
 use protocol::error::ErrorCode;
-use protocol::ids::{PartitionIndex, ProducerId};
+use protocol::ids::{PartitionIndex, ProducerId, Uuid};
 
 /// The default `request.timeout.ms` of producers.
 const REMEMBERED_FOR: Duration = Duration::from_secs(30);
@@ -45,9 +45,16 @@ struct RejectedFirstProducerBatchErrors {
 /// A batch of a produce request.
 #[derive(Clone, Copy)]
 pub struct ProducedBatch<'a> {
-    pub topic: &'a str,
+    pub topic: ProducedTopic<'a>,
     pub partition: PartitionIndex,
     pub bytes: &'a [u8],
+}
+
+/// How a request names a topic. Of one that is not known yet, the node has nothing else.
+#[derive(Clone, Copy, Hash)]
+pub enum ProducedTopic<'a> {
+    Name(&'a str),
+    Id(Uuid),
 }
 
 impl Default for RejectedFirstProducerBatchTracker {
@@ -170,7 +177,7 @@ mod tests {
 
     fn to<'a>(topic: &'a str, bytes: &'a [u8]) -> ProducedBatch<'a> {
         ProducedBatch {
-            topic,
+            topic: ProducedTopic::Name(topic),
             partition: PartitionIndex(0),
             bytes,
         }

@@ -87,6 +87,7 @@ fn metadata(epoch: i32, leader: BrokerId, isr: &[BrokerId]) -> image::PartitionI
         partition_epoch: PartitionEpoch(0),
         eligible_leaders: Vec::new(),
         unclean: Vec::new(),
+        elr: Vec::new(),
         last_eligible_leaders: Vec::new(),
     }
 }

@@ -9,7 +9,7 @@ use protocol::error::ErrorCode;
 
 use crate::logging::repeated;
 use crate::metrics::topics::{ProducedRecordSetSize, TopicCounterKind, count_without_topic};
-use crate::node::rejected_first_batches::ProducedBatch;
+use crate::node::rejected_first_batches::{ProducedBatch, ProducedTopic};
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, TopicIdPartition};
 use crate::shard::Shard;
@@ -77,7 +77,7 @@ impl PartitionToAppend {
     ) -> Result<Rc<Partition>, ErrorCode> {
         let (first_batches, now) = (&shard.node.first_batches, ring::timer::now());
         let reject = |topic: &str, error| {
-            first_batches.on_rejected(self.of_topic(topic), error, now);
+            first_batches.on_rejected(self.of_topic(ProducedTopic::Name(topic)), error, now);
             error
         };
         let partition = shard.hosted(&self.key).map_err(|error| {
@@ -96,10 +96,21 @@ impl PartitionToAppend {
             partition.on_rejected(ErrorCode::RequestTimedOut);
             return Err(reject(&partition.topic, ErrorCode::RequestTimedOut));
         }
-        first_batches.admit(self.of_topic(&partition.topic), now, |producer| {
-            let log = partition.log();
-            log.is_ok_and(|log| log.knows_producer(producer))
-        })?;
+        let is_known = |producer| {
+            partition
+                .log()
+                .is_ok_and(|log| log.knows_producer(producer))
+        };
+        first_batches.admit(
+            self.of_topic(ProducedTopic::Name(&partition.topic)),
+            now,
+            is_known,
+        )?;
+        first_batches.admit(
+            self.of_topic(ProducedTopic::Id(self.key.topic_id)),
+            now,
+            is_known,
+        )?;
         Ok(partition)
     }
 
@@ -114,7 +125,7 @@ impl PartitionToAppend {
         partition.counters.on_append_failed(size, error);
     }
 
-    fn of_topic<'a>(&'a self, topic: &'a str) -> ProducedBatch<'a> {
+    fn of_topic<'a>(&'a self, topic: ProducedTopic<'a>) -> ProducedBatch<'a> {
         ProducedBatch {
             topic,
             partition: self.key.partition,

@@ -10,6 +10,9 @@
 //!
 //! chiplog's controller ends that state by comparing all logs. So there any sign of an older log is enough for step 4,
 //! also of an eligible replica.
+//!
+//! With `eligible.leader.replicas.version` 1 the ISR is empty instead, and Kafka's controller also elects the replicas
+//! in its own list. All steps apply to those and to the last leader.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -99,7 +102,7 @@ pub(super) fn note_log_ends(
                 Some(committed) => format!("{name} (log end {end}, committed up to {committed})"),
                 None => format!("{name} (log end {end}, perhaps an older copy)"),
             });
-        } else if state.isr == [me] {
+        } else if state.is_last_or_in_elr(me) {
             for follower in state.replicas.iter().filter(|id| **id != me) {
                 node.comparisons.add(*follower, comparison);
             }
@@ -125,7 +128,7 @@ fn may_be_older(
     }
     // With a higher minimum, the controller compares a copy like any log that was not closed.
     let could_lead_alone = || {
-        state.eligible_leaders.is_empty()
+        state.eligible().next().is_none()
             || node.topic_settings(image, &name.topic).min_insync_replicas < 2
     };
     assigned.is_put_back
@@ -255,10 +258,13 @@ fn still_needed(shard: &Shard, follower: BrokerId) -> Vec<PendingReplicaComparis
     let mut pending = node.comparisons.pending_with(follower);
     pending.retain(|one| {
         let is_needed = one.key.state_in(&image).is_some_and(|state| {
-            state.isr.contains(&node.broker_id)
-                && state.recovery == LeaderRecoveryState::Recovered
+            let is_followed =
+                state.last_isr().contains(&node.broker_id) && !state.isr.contains(&follower);
+            // With the feature, Kafka's controller marks the election of the last leader after a crash as unclean.
+            let keeps_records = state.recovery == LeaderRecoveryState::Recovered || image.has_elr();
+            (is_followed || state.elr.contains(&node.broker_id))
+                && keeps_records
                 && state.replicas.contains(&follower)
-                && !state.isr.contains(&follower)
         });
         if !is_needed {
             node.comparisons.finish(follower, &one.key);
@@ -301,7 +307,7 @@ impl ShardRequest for WithholdReplicasShardRequest {
             let (name, end) = (partition.name(), one.at_start.end);
             let described = format!("{name} (log end {end}, committed up to {committed})");
             let has_grown = partition.log().is_ok_and(|log| log.log_end_offset() != end);
-            if !has_grown && state.isr == [node.broker_id] {
+            if !has_grown && state.is_last_or_in_elr(node.broker_id) {
                 node.comparisons.mark_incomplete(one);
                 if partition.leader().is_ok() {
                     shard.step_down(&partition);

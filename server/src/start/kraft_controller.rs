@@ -11,6 +11,7 @@ use std::sync::{Arc, mpsc};
 use config::kraft_controller::KraftControllerSettings;
 use config::{KraftBrokerSettings, ServerConfig};
 use controller::MetadataRecord;
+use controller::elr::{MIN_INSYNC_REPLICAS, with_first_minimum};
 use controller::image::AdvertisedEndpoint;
 use engine::log::Log;
 use protocol::ids::{BrokerEpoch, Uuid};
@@ -136,7 +137,8 @@ pub(super) fn start(
             .map(|it| RaftListener::new(&it.name, &it.host, it.port))
             .collect(),
     };
-    let bootstrap = read_bootstrap(log.directory())?;
+    let minimum = config.values.count(MIN_INSYNC_REPLICAS);
+    let bootstrap = with_first_minimum(read_bootstrap(log.directory())?, minimum);
     let unclean = config.values.flag("unclean.leader.election.enable");
     let controller = Arc::new(KraftControllerStatus::new(
         status.clone(),

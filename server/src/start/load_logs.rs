@@ -232,7 +232,8 @@ fn can_be_copied_again(node: &SharedNodeState, state: &PartitionImage) -> bool {
         *directory == DIRECTORY_UNASSIGNED || node.directories.usable_ids().contains(directory)
     };
     node.kraft_broker().is_some()
-        && !state.isr.contains(&me)
+        && !state.last_isr().contains(&me)
+        && !state.elr.contains(&me)
         && recorded.any(|(replica, directory)| *replica == me && is_elsewhere(directory))
 }
 
@@ -273,7 +274,7 @@ pub fn is_kept_by_kraft_broker(
 ) -> bool {
     let topic = image.topic(&partition.topic);
     let state = topic.and_then(|topic| topic.partition(partition.partition));
-    let is_in_sync = state.is_some_and(|it| it.isr.contains(&me));
+    let is_in_sync = state.is_some_and(|it| it.is_candidate(me));
     is_replica(image, me, partition, topic_id) && (topic_id.is_some() || is_in_sync)
 }
 

@@ -58,7 +58,10 @@ impl ReplicasWithMissingLogs {
             .filter(|id| !directories.ids().contains(id) && !directories.is_former_id(*id));
         let is_lost = gone.is_some() || directories.had_records(partition);
         let can_wait = state.replicas.len() > 1 && replica_directories::are_recorded(image);
-        let consequence = match (is_lost, state.isr == [me]) {
+        // chiplog's controller compares the log of an eligible replica. Kafka's elects it.
+        let is_compared = image.broker(me).is_some_and(|it| it.compares_logs);
+        let is_elected_next = !is_compared && state.leader.is_none() && state.elr.contains(&me);
+        let consequence = match (is_lost, state.last_isr() == [me] || is_elected_next) {
             (false, false) => return,
             (false, true) if can_wait && directories.has_unreadable_checkpoint() => {
                 NotElectedInDoubt

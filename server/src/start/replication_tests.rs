@@ -52,7 +52,7 @@ use super::shard_threads::{ShardThreadStartArgs, build, drain};
 use crate::connection::ClientConnection;
 use crate::directories::StandaloneLogDirOpener;
 use crate::inter_broker;
-use crate::metadata::store;
+use crate::metadata::store::{self, MetadataStore};
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::node::shard_placement::ReplicasToPlaceOnShards;
@@ -428,6 +428,7 @@ impl Pair {
             partition_epoch: PartitionEpoch(100 * epoch),
             eligible_leaders: Vec::new(),
             unclean: Vec::new(),
+            elr: Vec::new(),
             last_eligible_leaders: Vec::new(),
         }
     }

@@ -282,7 +282,7 @@ fn last_in_sync(
     let mut found = LastInSyncPartitionNames::default();
     for topic in image.topics() {
         for (index, state) in &topic.partitions {
-            if state.isr == [me.id] && directory_of(state, me.id) == Some(directory) {
+            if state.is_last_or_in_elr(me.id) && directory_of(state, me.id) == Some(directory) {
                 let names = match state.replicas.len() {
                     1 => &mut found.unreplicated,
                     _ => &mut found.with_followers,

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use config::ServerConfig;
+use config::{NodeStorageSettings, ServerConfig};
+use controller::elr::MIN_INSYNC_REPLICAS;
 use controller::image::MetadataImage;
 use controller::replica_directories::{AssignedDirectory, directory_of};
 use controller::standalone_bootstrap::StandaloneBrokerRegistration;
@@ -18,6 +19,7 @@ use crate::entropy::random_uuid;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
+use crate::metadata::store::MetadataStore;
 use crate::metadata::{assign_directories, startup_records, store};
 use crate::monitor::NodeHealthAndMetricsSource;
 use crate::node::SharedNodeState;
@@ -44,9 +46,18 @@ pub fn prepare(
         rack: config.rack.clone(),
         log_dirs: directories.ids(),
     };
+    let (of_zookeeper, storage) = (
+        directories.of_zookeeper_broker()?,
+        NodeStorageSettings::of(&config),
+    );
+    // The directories of a ZooKeeper broker are not new, and stay open to Kafka 3.9.
+    if of_zookeeper.is_none() || storage.given("chiplog.format.release.version").is_some() {
+        store.level_of_new_cluster = storage.level_of_new_cluster();
+    }
     startup_records::register(&mut *store, registration)?;
+    startup_records::add_minimum(&mut *store, config.values.count(MIN_INSYNC_REPLICAS))?;
     startup_records::add_bootstrap_credentials(&mut *store, credentials)?;
-    if let Some(found) = directories.of_zookeeper_broker()? {
+    if let Some(found) = of_zookeeper {
         let internal = &config.internal_topics;
         startup_records::adopt_topics(&mut *store, config.node_id, &found, internal)?;
     }
@@ -61,6 +72,7 @@ pub fn prepare(
     let logs = found.assign_replicas(&node, &image);
     let assigned = misrecorded_directories(&node, &image, &logs);
     startup_records::assign_directories(&mut *store, node.broker_id, &assigned)?;
+    startup_records::record_cordons(&mut *store, &node)?;
     Ok(BrokerStateBeforeShardsStart {
         node: Arc::new(node),
         logs,

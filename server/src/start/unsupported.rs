@@ -1,4 +1,4 @@
-//! Refuses a start with data that the node cannot serve: features beyond those of Kafka 3.9, and replicas of
+//! Refuses a start with data that the node cannot serve: features beyond those that it claims, and replicas of
 //! tiered topics. All modes apply [`check`], and differ in where they read the metadata.
 //!
 //! Invariant: nothing here creates or changes a file, so it comes before the directories are locked. What is assigned
@@ -28,9 +28,9 @@ const BUFFER_BYTES_MAX: usize = 32 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum Unsupported {
     #[error(
-        "the cluster's features are beyond those of Kafka 3.9: {}. Run Kafka on this node. If metadata.version is at \
-         most 22, lower the features there with `kafka-features.sh downgrade`; otherwise copy the topics to a cluster \
-         that is formatted with --release-version 3.9. See docs/migrate-from-kafka.md",
+        "the cluster has features that chiplog does not support: {}. Run Kafka on this node, and lower them there \
+         with `kafka-features.sh disable --feature NAME` or `downgrade`. If Kafka refuses that, copy the topics to \
+         a cluster that is formatted with lower levels. See docs/migrate-from-kafka.md",
         .0.join("; ")
     )]
     Features(Vec<String>),

@@ -9,6 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// Chooses the protocol of the members.
+var groupOptions []kgo.Opt
+
 type seen struct {
 	member    string
 	partition int32
@@ -49,7 +52,7 @@ func join(l *ledger, name, bootstrap, topic, group string) *member {
 		}
 	}
 	l.change(func() { l.shares[name] = map[int32]bool{} })
-	client, err := kgo.NewClient(
+	client, err := kgo.NewClient(append(groupOptions,
 		kgo.SeedBrokers(bootstrap),
 		kgo.ClientID(name),
 		kgo.ConsumerGroup(group),
@@ -63,7 +66,7 @@ func join(l *ledger, name, bootstrap, topic, group string) *member {
 		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) {
 			fail("%s lost partitions", name)
 		}),
-	)
+	)...)
 	must(err, "client")
 	running, cancel := context.WithCancel(context.Background())
 	m := &member{name, client, cancel, make(chan struct{})}

@@ -1,6 +1,6 @@
 // franz-go against one broker: a cooperative group, transactions from topic to topic, and TLS and SASL.
 //
-// usage: franz-go group BOOTSTRAP TOPIC GROUP FIRST COUNT
+// usage: franz-go group|consumer-group BOOTSTRAP TOPIC GROUP FIRST COUNT
 //
 //	franz-go transactions BOOTSTRAP FROM TO GROUP COUNT
 //	franz-go secured BOOTSTRAP TOPIC TIMEOUT_MS KEY=VALUE...
@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 const (
@@ -35,10 +37,13 @@ func main() {
 	switch words[0] {
 	case "group":
 		group(words[1], words[2], words[3], number(words[4]), number(words[5]))
+	case "consumer-group":
+		groupOptions = []kgo.Opt{kgo.ServerSideBalancer()}
+		group(words[1], words[2], words[3], number(words[4]), number(words[5]))
 	case "transactions":
 		transactions(words[1], words[2], words[3], words[4], number(words[5]))
 	default:
-		fail("group or transactions, not %s", words[0])
+		fail("group, consumer-group or transactions, not %s", words[0])
 	}
 }
 

@@ -1,5 +1,44 @@
-//! Shows: a cluster whose features are beyond those of Kafka 3.9 refuses the broker, whose log names each of them. At
-//! the oldest level that it supports it replicates with Kafka in both directions, and follows an upgrade.
+//! Shows: a cluster whose features are beyond those of chiplog refuses the broker, whose log names each of them. At
+//! the oldest level that it supports it replicates with Kafka in both directions, and follows an upgrade. A static quorum
+//! becomes dynamic, and then replaces a voter's disk by itself.
+
+use chiplog_tests::cluster::{BrokerKind, KraftQuorumOptions, KraftRoles, KraftVoterSource};
+use chiplog_tests::records::write;
+use chiplog_tests::state::{SOON, reach};
+
+use super::start_replicated;
+use super::voter_commands::{run, wait_for_voters};
+
+#[test]
+fn a_static_quorum_becomes_dynamic_and_a_new_disk_joins_it() {
+    let quorum = KraftQuorumOptions {
+        properties: "controller.quorum.auto.join.enable=true\n".to_owned(),
+        ..KraftQuorumOptions::three_of_chiplog(KraftRoles::Separate, KraftVoterSource::Static)
+    };
+    let mut cluster = start_replicated(quorum, [BrokerKind::Chiplog; 3]);
+    reach("the quorum is dynamic", SOON, || {
+        let upgrade = run(&cluster[1], "features upgrade --release-version 4.3");
+        let is_upgraded = upgrade.output.contains("kraft.version was upgraded to 1.");
+        (upgrade.exit == 0 && is_upgraded).then_some(())
+    });
+    let (ids, active) = (cluster.quorum().ids(), cluster.quorum().active());
+    let follower = *ids.iter().find(|id| **id != active).unwrap();
+    let voter = &mut cluster.quorum_mut()[follower];
+    voter.stop();
+    std::fs::remove_dir_all(voter.log_directory()).unwrap();
+    voter.format_again();
+    voter.start_again();
+    voter.wait_for_line(&["the leader has agreed to add the voter"]);
+    wait_for_voters(
+        &cluster[1],
+        &Vec::from_iter(ids.iter().map(|id| &cluster.quorum()[*id])),
+    );
+    let lowered = run(&cluster[1], "features disable --feature kraft.version");
+    assert!(lowered.output.contains("Can't downgrade"), "{lowered:?}");
+    // The followers fetch in the version of level 30.
+    cluster.create_topic_on("t", &[1, 2, 3], 3);
+    write(&cluster[1], "t", 0..3);
+}
 
 mod long {
     use chiplog_tests::cluster::{BrokerKind, Cluster, KraftQuorumOptions};
@@ -21,14 +60,7 @@ mod long {
         let setup = setup.set("initial.broker.registration.timeout.ms", "30000");
         let failed = Node::try_start_with(setup).expect_err("the broker is refused");
         assert!(!failed.status.success());
-        for (feature, level) in [
-            ("metadata.version", "30"),
-            ("group.version", "1"),
-            ("transaction.version", "2"),
-            ("eligible.leader.replicas.version", "1"),
-            ("share.version", "1"),
-            ("streams.version", "1"),
-        ] {
+        for (feature, level) in [("share.version", "1"), ("streams.version", "1")] {
             let mut after_name = failed.output.split(feature).skip(1);
             let is_named = after_name.any(|rest| {
                 let mut numbers = rest.split(|it: char| !it.is_ascii_digit());

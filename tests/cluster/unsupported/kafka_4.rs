@@ -1,4 +1,4 @@
-//! Features beyond those of Kafka 3.9, and the groups that they leave behind.
+//! Features beyond those of chiplog, and the groups that they leave behind.
 
 use std::fs;
 
@@ -14,7 +14,7 @@ use super::{
 
 const REGISTER_BROKER_RECORD: i8 = 0;
 const FEATURE_LEVEL_RECORD: i8 = 12;
-const CLEAR_ELR_RECORD: i8 = 28;
+const UNREGISTER_CONTROLLER_RECORD: i8 = 29;
 
 fn finalize(node: &Node, feature: &str, level: i16) {
     append_metadata(
@@ -36,10 +36,10 @@ fn stopped_with_records() -> Node {
 fn a_standalone_node_refuses_each_feature_until_it_is_lowered() {
     let mut node = stopped_with_records();
     for (feature, level, lowered) in [
-        ("metadata.version", 22, 21),
-        ("transaction.version", 2, 0),
-        ("group.version", 1, 0),
-        ("eligible.leader.replicas.version", 1, 0),
+        ("metadata.version", 31, 30),
+        ("transaction.version", 3, 0),
+        ("share.version", 1, 0),
+        ("streams.version", 1, 0),
         ("future.version", 1, 0),
     ] {
         finalize(&node, feature, level);
@@ -53,15 +53,15 @@ fn a_standalone_node_refuses_each_feature_until_it_is_lowered() {
 #[test]
 fn unknown_records_and_the_remains_of_a_crash_are_left_alone() {
     let mut node = stopped_with_records();
-    finalize(&node, "metadata.version", 29);
-    append_metadata(&node, CLEAR_ELR_RECORD, &compact(Body::new(), ""));
+    finalize(&node, "metadata.version", 33);
+    append_metadata(&node, UNREGISTER_CONTROLLER_RECORD, &Body::new().i32(2));
     finalize(&node, "share.version", 1);
     let log = node.files("log").remove(0);
     fs::write(&log, [fs::read(&log).unwrap(), vec![7; 20]].concat()).unwrap();
     let partial = "00000000000000000005-0000000001.checkpoint.part";
     fs::write(log.with_file_name(partial), "x").unwrap();
     fs::remove_file(node.log_directory().join(".kafka_cleanshutdown")).unwrap();
-    assert_refused(&mut node, &["metadata.version is 29", "share.version is 1"]);
+    assert_refused(&mut node, &["metadata.version is 33", "share.version is 1"]);
 }
 
 #[test]
@@ -70,16 +70,16 @@ fn a_controller_and_a_broker_refuse_by_their_own_logs() {
     cluster[1].stop();
     let controller = &mut cluster.quorum_mut()[CONTROLLER];
     controller.stop();
-    finalize(controller, "metadata.version", 25);
-    assert_refused(controller, &["metadata.version is 25"]);
-    finalize(&cluster[1], "metadata.version", 25);
-    assert_refused(&mut cluster[1], &["metadata.version is 25"]);
+    finalize(controller, "metadata.version", 33);
+    assert_refused(controller, &["metadata.version is 33"]);
+    finalize(&cluster[1], "metadata.version", 33);
+    assert_refused(&mut cluster[1], &["metadata.version is 33"]);
 }
 
 #[test]
 fn a_directory_that_an_earlier_release_took_over_still_opens() {
     let mut node = stopped_with_records();
-    finalize(&node, "transaction.version", 2);
+    finalize(&node, "share.version", 1);
     // Broker 1 with an incarnation and an epoch, without listeners, features or a rack, and fenced.
     let registration = Body::new().i32(1).raw(&[9; 16]).i64(9).raw(&[1, 1, 0, 1]);
     append_metadata(&node, REGISTER_BROKER_RECORD, &registration);
@@ -87,8 +87,8 @@ fn a_directory_that_an_earlier_release_took_over_still_opens() {
     let client = compact(compact(Body::new().i8(0), "test"), "1").i8(0);
     let response = node.connect().ask(API_VERSIONS, 3, &client);
     let announced = String::from_utf8_lossy(response.rest());
-    assert!(announced.contains("metadata.version") && !announced.contains("transaction.version"));
-    node.wait_for_line(&["an earlier release", "transaction.version is 2"]);
+    assert!(announced.contains("metadata.version") && !announced.contains("share.version"));
+    node.wait_for_line(&["an earlier release", "share.version is 1"]);
     node.stop();
     node.start_again();
     assert_eq!(count_missing(&node, "orders", 3), 0);
@@ -107,7 +107,7 @@ fn join(node: &Node, group: &str) -> i16 {
 }
 
 #[test]
-fn a_group_of_the_new_protocol_is_not_replaced_or_deleted() {
+fn a_share_group_is_not_replaced_or_deleted() {
     const DELETE_GROUPS: i16 = 42;
     const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
     const NON_EMPTY_GROUP: i16 = 68;
@@ -121,7 +121,7 @@ fn a_group_of_the_new_protocol_is_not_replaced_or_deleted() {
         ("deleted", Some(&*epoch)),
         ("deleted", None),
     ] {
-        let key = Body::new().i16(3).string(group).0;
+        let key = Body::new().i16(11).string(group).0;
         let record = Record {
             key: Some(&key),
             value,
@@ -184,12 +184,11 @@ mod long {
 
     #[test]
     fn directories_of_kafka_4_are_refused() {
-        for (release, level) in [("4.0", 25), ("4.2", 29), ("4.3", 30)] {
+        for release in ["4.2", "4.3"] {
             let kafka = kafka_formatted_as(release);
             let directory = kafka.log_directory();
             let setup = standalone().file(&directory.with_file_name("server.properties"));
-            let level = format!("metadata.version is {level}");
-            let parts = [&level, "group.version is 1", "transaction.version is 2"];
+            let parts = ["share.version is 1", "streams.version is 1"];
             assert_refused_in(&directory, &parts, || refusal(setup));
         }
     }
@@ -210,7 +209,7 @@ mod long {
             ..KraftQuorumOptions::default()
         };
         let mut cluster = start(MetadataService::Kraft(quorum), 0);
-        let parts = ["metadata.version is 30", "streams.version is 1"];
+        let parts = ["share.version is 1", "streams.version is 1"];
         let place = tempfile::tempdir().unwrap();
         let (file, data) = (place.path().join("properties"), place.path().join("data"));
         let (key, voters) = cluster.quorum().address_setting();

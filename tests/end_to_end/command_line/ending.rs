@@ -19,14 +19,14 @@ use tempfile::NamedTempFile;
 const PROMPTLY: Duration = Duration::from_secs(15);
 
 /// A running tool, which is killed when this is dropped.
-struct Running {
+pub(super) struct Running {
     child: Child,
     errors: NamedTempFile,
 }
 
 impl Running {
     /// The arguments contain no spaces.
-    fn start(command: &str, output: impl Into<Stdio>) -> Running {
+    pub(super) fn start(command: &str, output: impl Into<Stdio>) -> Running {
         let errors = NamedTempFile::new().expect("a file can be made");
         let child = Command::new(chiplog_command())
             .args(command.split(' '))
@@ -63,7 +63,7 @@ impl Running {
     }
 
     /// Sends a signal, and returns the exit code.
-    fn stop(&mut self, signal: Signal) -> Option<i32> {
+    pub(super) fn stop(&mut self, signal: Signal) -> Option<i32> {
         kill_process(Pid::from_child(&self.child), signal).expect("it is a child");
         self.wait()
     }

@@ -70,7 +70,7 @@ fn console_tools_take_the_new_names() {
 fn versions_and_endpoints_are_listed() {
     let node = Node::start();
     let server = ["--bootstrap-server", &node.bootstrap()];
-    // Each release of the tool names other requests that a broker lacks.
+    // Each release of the tool names other requests that a broker lacks, and can use other versions.
     assert_same_normalized(
         Tool::BrokerApiVersions,
         "broker-api-versions",
@@ -80,6 +80,7 @@ fn versions_and_endpoints_are_listed() {
                 .replace(',', "")
                 .lines()
                 .filter(|it| !it.contains("UNSUPPORTED"))
+                .filter_map(|it| it.split(" [usable").next())
                 .collect()
         },
     );
@@ -98,10 +99,7 @@ fn versions_and_endpoints_are_listed() {
         "cluster list-endpoints @ --include-fenced-brokers",
         "",
     );
-    assert!(
-        fenced.exit == 1 && fenced.errors.contains("Kafka 4"),
-        "{fenced:?}"
-    );
+    assert_eq!(fenced.succeeded(), table);
     let logger = run(
         &node,
         &format!(

@@ -364,3 +364,31 @@ mod long {
         }
     }
 }
+
+#[test]
+fn a_group_of_the_consumer_protocol_has_its_members_and_lag() {
+    let (node, api) = start(&[]);
+    run_tool(&node, "features upgrade --feature group.version=1");
+    node.create_topic("orders", 2);
+    let mut client = node.connect();
+    produce_to(&mut client, "orders", &batch(&[&b"v"[..]; 10])).unwrap();
+    commit(&mut client, "readers", "orders", &[6]);
+    let consumer: BaseConsumer = (ClientConfig::new().set("bootstrap.servers", node.bootstrap()))
+        .set("group.id", "readers")
+        .set("group.protocol", "consumer")
+        .set("enable.auto.commit", "false")
+        .create()
+        .unwrap();
+    consumer.subscribe(&["orders"]).unwrap();
+    reach_in_steps(STEP, "the consumer has its partitions", SOON, || {
+        consumer.poll(Duration::ZERO);
+        (consumer.assignment().unwrap().count() == 2).then_some(())
+    });
+    let expected = json!({ "type": "consumer", "state": "Stable", "assignor": "uniform", "members": 1, "lag": "4" });
+    assert_has(&api.get("group?group=readers"), expected);
+    let assignments = json!([[{ "topic": "orders", "partitions": [0, 1] }]]);
+    assert_eq!(
+        api.column("group/members?group=readers", "assignment"),
+        assignments
+    );
+}

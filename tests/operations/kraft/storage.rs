@@ -94,7 +94,7 @@ impl StorageToolTranscript<'_> {
             "-r 3.8 -f metadata.version=20",
             "-r 3.4 -S SCRAM-SHA-256=[name=a,password=b]",
             "-f kraft.version=1",
-            "-f transaction.version=2",
+            "-f transaction.version=3",
             "-f unknown=1",
             "--standalone",
         ] {

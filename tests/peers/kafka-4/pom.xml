@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The jars that `cargo xtask peers kafka-4` brings: for the benchmarks, and the KRaft controllers of long tests. -->
+<!-- The jars of Kafka 4, for the schemas, the tests and the benchmarks. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>chiplog</groupId>
@@ -10,6 +10,11 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka_2.13</artifactId>
+      <version>4.3.1</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-tools</artifactId>
       <version>4.3.1</version>
     </dependency>
     <!-- Kafka's distribution has this binding; without it a broker logs nothing. -->

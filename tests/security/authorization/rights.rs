@@ -198,3 +198,25 @@ fn librdkafka_needs_only_the_documented_rights() {
     let denied = KafkaError::MessageConsumption(RDKafkaErrorCode::GroupAuthorizationFailed);
     assert_eq!(first_of("other"), Err(denied));
 }
+
+#[test]
+fn settings_of_a_group_need_rights_on_that_group() {
+    // The API, its operation, and what follows the resource's name in the request.
+    let describe = (32, 10, Body::new().i32(-1).i8(0));
+    let alter = [33, 44].map(|api| (api, 11, Body::new().i32(0).i8(0)));
+    let secured = AuthorizingNode::standalone(Target::Chiplog, Setup::new());
+    let mut alice = secured.log_in("alice");
+    for (api, operation, rest) in alter.into_iter().chain([describe]) {
+        let acls = [THE_CLUSTER, (GROUP, "own")]
+            .map(|it| LiteralAcl::allowing("alice", operation, it).create(&secured.node));
+        let errors = ["own", "other"].map(|group| {
+            let request = Body::new().i32(1).i8(32).string(group).raw(&rest.0);
+            let mut response = alice.ask(api, i16::from(api == 32), &request);
+            response.i32(); // throttle time
+            assert_eq!(response.i32(), 1);
+            response.i16()
+        });
+        assert_eq!(errors, [0, 30], "API {api}");
+        acls.into_iter().for_each(|acl| acl.delete(&secured.node));
+    }
+}

@@ -36,7 +36,7 @@ RUN set -e; \
         ln -s /opt/bitnami/scripts/kafka/entrypoint.sh $link; \
     done; \
     for tool in acls broker-api-versions cluster configs console-consumer console-producer consumer-groups \
-            delegation-tokens delete-records dump-log features get-offsets leader-election log-dirs \
+            delegation-tokens delete-records dump-log features get-offsets groups leader-election log-dirs \
             metadata-quorum reassign-partitions server-start storage topics transactions; do \
         script=/usr/local/bin/kafka-$tool; \
         test -e $script || ln -s kafka-tool $script; \

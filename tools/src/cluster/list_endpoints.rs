@@ -140,6 +140,7 @@ impl ToolClientRequest for DescribeAllBrokersRequest {
                 host: decoder.string(),
                 port: decoder.i32(),
                 rack: decoder.nullable_string(),
+                ..Default::default()
             };
             let endpoint = Endpoint {
                 node: node.into_owned(),

@@ -1,6 +1,6 @@
 //! Describes and alters settings of topics, brokers, loggers of brokers, client metrics and groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use protocol::messages::describe_configs::{
@@ -19,7 +19,7 @@ use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 use crate::tool_error::{ToolError, ToolResult};
 use client::join::join;
 use client::terminal;
-use client::{ToolClientError, ToolClusterClient};
+use client::{ListConfigResourcesRequest, ToolClientError, ToolClusterClient};
 
 /// The operation that sets a value.
 pub const SET: i8 = 0;
@@ -223,17 +223,36 @@ fn all_of(client: &mut ToolClusterClient, resource: ConfigResourceKind) -> ToolR
             ids.chain([String::new()]).collect()
         }
         ConfigResourceKind::Group => {
-            let groups = client.list_groups(&[], &[])?.into_iter();
-            map_order(groups.map(|it| it.group_id.into_owned()), |id| {
-                java_hash(id)
-            })
+            let groups = client.list_all_groups(&[], &[])?.into_iter();
+            let mut names: BTreeSet<String> = groups.map(|it| it.group_id.into_owned()).collect();
+            // A group can have settings without existing.
+            if client.supports::<ListConfigResourcesRequest>(1)? {
+                let resource_types = vec![resource as i8];
+                let request = ListClientMetricsResourcesRequest { resource_types };
+                let response = client.retry_at_any(&ListConfigResourcesRequest(request))?;
+                match ToolClientError::check(response.error_code, None) {
+                    Ok(()) => names.extend(
+                        response
+                            .config_resources
+                            .into_iter()
+                            .map(|it| it.resource_name.into_owned()),
+                    ),
+                    Err(error) => client.warn_lacking(
+                        "The configs of groups that do not exist are not known",
+                        &error,
+                    ),
+                }
+            }
+            map_order(names, |id| java_hash(id))
         }
         ConfigResourceKind::ClientMetrics => {
-            let request = ListClientMetricsResourcesRequest {};
+            let request = ListClientMetricsResourcesRequest::default();
             let response = client.retry_at_any(&request)?;
             ToolClientError::check(response.error_code, None)?;
-            let names = response.client_metrics_resources.into_iter();
-            names.map(|resource| resource.name.into_owned()).collect()
+            let names = response.config_resources.into_iter();
+            names
+                .map(|resource| resource.resource_name.into_owned())
+                .collect()
         }
     })
 }

@@ -1,5 +1,7 @@
 //! Sends the requests of the console consumer's group member, with the tool's retries and time limits.
 
+mod consumer_protocol;
+
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -9,8 +11,8 @@ use super::ConsoleConsumerSettings;
 use client::backoff::pause;
 use client::note;
 use client::{
-    ClientResult, ClientTopicPartition, CoordinatorType, GroupMember, RETRIES_REPORTED_AFTER,
-    ToolClientError, ToolClusterClient, assigned_partitions, check_commit,
+    ClientResult, ClientTopicPartition, CoordinatorType, GroupMember, MemberReconciler,
+    RETRIES_REPORTED_AFTER, ToolClientError, ToolClusterClient, assigned_partitions, check_commit,
 };
 
 /// How much longer than a rebalance the response to JoinGroup or SyncGroup may take.
@@ -21,6 +23,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct ConsoleConsumerGroupMember {
     pub client: ToolClusterClient,
     member: GroupMember,
+    /// `None` with the classic protocol.
+    reconciler: Option<MemberReconciler>,
     settings: ConsoleConsumerSettings,
     coordinator: i32,
     next_heartbeat: Instant,
@@ -30,7 +34,7 @@ pub struct ConsoleConsumerGroupMember {
 pub enum ConsoleConsumerHeartbeatResult {
     /// The member keeps its partitions.
     Stable,
-    /// The member must join again.
+    /// The member must stop reading, commit, and get its partitions again.
     MustJoin,
 }
 
@@ -41,9 +45,18 @@ impl ConsoleConsumerGroupMember {
         group: &str,
         settings: ConsoleConsumerSettings,
     ) -> ConsoleConsumerGroupMember {
+        let mut member = GroupMember::new(group.to_owned(), settings.instance_id.clone());
+        let reconciler = settings.uses_consumer_protocol.then(|| {
+            MemberReconciler::new(
+                &mut member,
+                settings.assignor.clone(),
+                settings.rebalance_timeout,
+            )
+        });
         ConsoleConsumerGroupMember {
             client,
-            member: GroupMember::new(group.to_owned(), settings.instance_id.clone()),
+            member,
+            reconciler,
             settings,
             coordinator: -1,
             next_heartbeat: Instant::now(),
@@ -52,6 +65,9 @@ impl ConsoleConsumerGroupMember {
 
     /// Joins the group with a subscription to `topics`, and returns the assigned partitions.
     pub fn join(&mut self, topics: &[String]) -> ClientResult<Vec<ClientTopicPartition>> {
+        if self.reconciler.is_some() {
+            return self.reconcile(topics);
+        }
         self.find_coordinator()?;
         let deadline = self.client.deadline();
         let (begin, mut has_warned) = (Instant::now(), false);
@@ -122,6 +138,9 @@ impl ConsoleConsumerGroupMember {
         if Instant::now() < self.next_heartbeat {
             return Ok(ConsoleConsumerHeartbeatResult::Stable);
         }
+        if self.reconciler.is_some() {
+            return self.consumer_heartbeat();
+        }
         self.next_heartbeat = Instant::now() + self.settings.heartbeat_interval;
         let request = self.member.heartbeat();
         let response = self.client.send_to_broker(self.coordinator, &request);
@@ -166,15 +185,23 @@ impl ConsoleConsumerGroupMember {
             .committed_offsets(self.member.group(), Some(partitions))
     }
 
-    /// Leaves the group, unless this is a static member, which stays until its session expires.
+    /// Whether the partitions that are still assigned after the next join were never another member's.
+    pub fn keeps_positions(&self) -> bool {
+        self.reconciler.is_some() && self.member.generation() >= 0
+    }
+
+    /// Leaves the group. A static member keeps its partitions until its session expires.
     pub fn leave(&mut self) {
-        let Some(request) = self.member.leave() else {
-            return;
-        };
         self.client
             .set_deadline(Some(Instant::now() + LEAVE_TIMEOUT));
         // After an error, the session expires.
-        let _ = self.client.send_to_broker(self.coordinator, &request);
+        if self.reconciler.is_some() {
+            if let Some(request) = MemberReconciler::leave(&self.member) {
+                let _ = self.client.send_to_broker(self.coordinator, &request);
+            }
+        } else if let Some(request) = self.member.leave() {
+            let _ = self.client.send_to_broker(self.coordinator, &request);
+        }
     }
 }
 

@@ -19,6 +19,10 @@ pub struct ConsoleConsumerSettings {
     pub group: Option<String>,
     /// `group.instance.id`, of a static member.
     pub instance_id: Option<String>,
+    /// `group.protocol=consumer` (KIP-848).
+    pub uses_consumer_protocol: bool,
+    /// `group.remote.assignor`.
+    pub assignor: Option<String>,
     /// The start offset in the partition given by `--partition`.
     pub begin: ConsoleConsumerStartOffset,
     /// `auto.offset.reset`; `None` means that a missing offset is an error.
@@ -88,6 +92,10 @@ impl ConsoleConsumerSettings {
         let settings = ConsoleConsumerSettings {
             group: group.map(|_| values.text("group.id").unwrap_or_default()),
             instance_id: values.text("group.instance.id"),
+            uses_consumer_protocol: uses_consumer_protocol(&values)?,
+            assignor: values
+                .text("group.remote.assignor")
+                .filter(|it| !it.is_empty()),
             begin: begin(options)?,
             reset: reset_to(reset.as_deref(), options.from_beginning)?,
             isolation,
@@ -117,6 +125,32 @@ pub fn formatter_values(options: &ConsoleConsumerOptions) -> ToolResult<Validate
         properties,
         known_properties::console,
     )?)
+}
+
+/// As Kafka's consumer does, this protocol refuses the properties that its coordinator decides.
+fn uses_consumer_protocol(values: &ValidatedConfigValues) -> ToolResult<bool> {
+    let protocol = values.text("group.protocol").unwrap_or_default();
+    if !protocol.eq_ignore_ascii_case("consumer") {
+        return Ok(false);
+    }
+    let mut refused = vec![
+        "partition.assignment.strategy",
+        "heartbeat.interval.ms",
+        "session.timeout.ms",
+    ];
+    refused.retain(|name| {
+        values
+            .given()
+            .get(*name)
+            .is_some_and(|it| !it.trim().is_empty())
+    });
+    match refused.is_empty() {
+        true => Ok(true),
+        false => Err(ToolError::usage(format!(
+            "{} cannot be set when group.protocol=CONSUMER",
+            refused.join(", ")
+        ))),
+    }
 }
 
 fn begin(options: &ConsoleConsumerOptions) -> ToolResult<ConsoleConsumerStartOffset> {
@@ -175,6 +209,10 @@ mod tests {
         let given = settings(&["group.id=readers ", "enable.auto.commit= False"]).unwrap();
         assert_eq!(given.group.as_deref(), Some("readers"));
         assert!(!given.commits);
+        assert_eq!(
+            settings(&["group.protocol=Consumer", "session.timeout.ms=9000"]).unwrap_err(),
+            "session.timeout.ms cannot be set when group.protocol=CONSUMER"
+        );
         assert_eq!(
             settings(&["fetch.max.bytes=abc"]).unwrap_err(),
             "Invalid value abc for configuration fetch.max.bytes: Not a number of type INT"

@@ -227,6 +227,7 @@ impl SingleTopicProducer {
             topic_data: vec![TopicProduceData {
                 name: self.sending.topic.as_str().into(),
                 partition_data,
+                ..Default::default()
             }],
         };
         match self.client.send_to_broker(leader, &request) {

@@ -1,4 +1,5 @@
-//! `consumer-groups --delete` and `--delete-offsets`.
+//! `consumer-groups --delete` and `--delete-offsets`. The lines are those of Kafka 3.9, but those of Kafka 4.3 if all
+//! groups have the type `consumer`.
 
 use std::io::Write;
 
@@ -7,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::{ConsumerGroupCommandOptions, chosen_groups, print_error, topics};
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
+use crate::table::or_nothing;
 use crate::tool_error::{ToolError, ToolResult};
 use client::terminal;
 use client::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
@@ -20,6 +22,8 @@ pub fn delete_groups(
     let mut deleted = Vec::new();
     let mut failed = Vec::new();
     let groups = chosen_groups(client, options)?;
+    let has_consumer_type =
+        !groups.is_empty() && groups.iter().all(|it| client.has_consumer_type(it));
     let bar = ToolProgressBar::new(
         "Deleting groups",
         ProgressBarUnit::Items,
@@ -44,29 +48,34 @@ pub fn delete_groups(
         let rows = rows.map(|(group, error)| json!({"group": group, "error": error}));
         return Ok(writeln!(out, "{}", Value::from_iter(rows))?);
     }
+    let deleted: Vec<_> = deleted.iter().map(|it| terminal::cell(it)).collect();
     if failed.is_empty() {
+        let names = deleted.join(if has_consumer_type { "', '" } else { ", " });
         writeln!(
             out,
-            "Deletion of requested consumer groups ('{}') was successful.",
-            terminal::cell(&deleted.join(", "))
+            "Deletion of requested consumer groups ('{names}') was successful."
         )?;
         return Ok(());
     }
+    let (wrapper, names) = match has_consumer_type {
+        true => ("", deleted.join("', '")),
+        false => (
+            "java.util.concurrent.ExecutionException: ",
+            deleted.join("'") + "', ",
+        ),
+    };
     print_error(out, "Deletion of some consumer groups failed:")?;
     for (group, error) in failed {
+        let (group, error) = (terminal::cell(&group), error_text(&error));
         writeln!(
             out,
-            "* Group '{}' could not be deleted due to: \
-             java.util.concurrent.ExecutionException: {}",
-            terminal::cell(&group),
-            error_text(&error)
+            "* Group '{group}' could not be deleted due to: {wrapper}{error}"
         )?;
     }
     if !deleted.is_empty() {
         writeln!(
             out,
-            "\nThese consumer groups were deleted successfully: '{}', '",
-            terminal::cell(&deleted.join("'"))
+            "\nThese consumer groups were deleted successfully: '{names}'"
         )?;
     }
     Ok(())
@@ -93,6 +102,7 @@ pub fn delete_offsets(
     }
     partitions.sort();
     partitions.dedup();
+    let is_of_kafka_4 = !options.output.is_json() && client.has_consumer_type(group);
     let responses = client.delete_offsets(group, &partitions);
     let first_error = match &responses {
         Ok(responses) => responses.values().find_map(|it| it.as_ref().err()),
@@ -102,7 +112,9 @@ pub fn delete_offsets(
     for error in errors.chain(first_error) {
         client.note_lacking(error);
     }
-    if !options.output.is_json() {
+    if is_of_kafka_4 {
+        print_result_of_consumer_type(group, first_error, out)?;
+    } else if !options.output.is_json() {
         print_result(group, options, first_error, out)?;
     }
     match responses {
@@ -125,6 +137,9 @@ pub fn delete_offsets(
         });
         return Ok(writeln!(out, "{}", Value::from_iter(rows))?);
     }
+    if is_of_kafka_4 {
+        return print_fitted_table(&results, out);
+    }
     write!(out, "\n{:30} {:15} {:15}", "TOPIC", "PARTITION", "STATUS")?;
     for (at, result) in results {
         let partition = match at.partition {
@@ -138,6 +153,51 @@ pub fn delete_offsets(
         write!(out, "{:30} {partition:15} {status:15}", at.topic)?;
     }
     Ok(())
+}
+
+fn print_fitted_table(
+    results: &[(ClientTopicPartition, ClientResult)],
+    out: &mut dyn Write,
+) -> ToolResult {
+    let width = results
+        .iter()
+        .map(|(at, _)| at.topic.len())
+        .fold(15, usize::max);
+    writeln!(out, "\n{:width$} PARTITION  {:15}", "TOPIC", "STATUS")?;
+    for (at, result) in results {
+        let partition = or_nothing(Some(at.partition).filter(|it| *it >= 0));
+        let status = match result {
+            Ok(()) => "Successful".to_owned(),
+            Err(error) => format!("Error: {}", error_text(error)),
+        };
+        writeln!(out, "{:width$} {partition:10} {status:15}", at.topic)?;
+    }
+    Ok(())
+}
+
+fn print_result_of_consumer_type(
+    group: &str,
+    error: Option<&ToolClientError>,
+    out: &mut dyn Write,
+) -> ToolResult {
+    use ErrorCode as E;
+    let Some(error) = error else {
+        let group = terminal::cell(group);
+        return Ok(writeln!(
+            out,
+            "Request succeeded for deleting offsets from group {group}."
+        )?);
+    };
+    let text = match error.code().unwrap_or(E::UnknownServerError) {
+        E::InvalidGroupId | E::GroupIdNotFound | E::GroupAuthorizationFailed | E::NonEmptyGroup => {
+            error.to_string()
+        }
+        E::GroupSubscribedToTopic | E::TopicAuthorizationFailed | E::UnknownTopicOrPartition => {
+            "Encountered some partition-level error, see the follow-up details.".to_owned()
+        }
+        code => format!("Encountered some unknown error: {}", code.name()),
+    };
+    Ok(print_error(out, &text)?)
 }
 
 /// Formats an error as Java does. The text of [`ToolClientError::Settings`] is already formatted.

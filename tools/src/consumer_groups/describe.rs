@@ -1,6 +1,8 @@
 //! `consumer-groups --describe`: prints offsets, members or states.
+//!
+//! A classic group is printed as by Kafka 3.9, and a group of the type `consumer` as by Kafka 4.3.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use serde_json::{Value, json};
@@ -12,8 +14,8 @@ use crate::table::{NOTHING, or_nothing};
 use crate::tool_error::{ToolError, ToolResult};
 use client::join::join;
 use client::{
-    ClientIsolationLevel, ClientTopicPartition, ConsumerGroupDescription, GroupMemberDescription,
-    OffsetSpec, ToolClusterClient,
+    ClientIsolationLevel, ClientTopicPartition, CommittedOffset, ConsumerGroupDescription,
+    GroupEpochs, GroupMemberDescription, OffsetSpec, ToolClusterClient,
 };
 use client::{note, terminal};
 
@@ -21,6 +23,7 @@ use client::{note, terminal};
 struct DescribeGroupOffsetsRow {
     at: ClientTopicPartition,
     current: Option<i64>,
+    leader_epoch: Option<i32>,
     end: Option<i64>,
     /// Member id, host and client id.
     member: [String; 3],
@@ -69,7 +72,7 @@ pub fn describe(
         } else if options.state.is_some() {
             match is_json {
                 true => described.push(state_json(group)),
-                false => print_state(group, out)?,
+                false => print_state(group, options, out)?,
             }
         } else {
             let rows = match rows(client, group) {
@@ -85,7 +88,7 @@ pub fn describe(
             };
             match is_json {
                 true => described.push(offsets_json(group, &rows)),
-                false => print_offsets(group, &rows, out)?,
+                false => print_offsets(group, &rows, options, out)?,
             }
         }
     }
@@ -117,27 +120,43 @@ fn rows(
     client: &mut ToolClusterClient,
     group: &ConsumerGroupDescription,
 ) -> ToolResult<Vec<DescribeGroupOffsetsRow>> {
-    let committed = client.committed_offsets(&group.id, None)?;
+    let committed = client.commits(&group.id, None)?;
     let mut members: Vec<&GroupMemberDescription> = group.members.iter().collect();
     members.retain(|member| !member.assignment.is_empty());
     members.sort_by_key(|member| std::cmp::Reverse(member.assignment.len()));
     let mut rows = Vec::new();
     let mut unassigned = committed.clone();
+    let in_order = |mut rows: Vec<DescribeGroupOffsetsRow>| {
+        if group.epochs.is_some() {
+            rows.sort_by(|a, b| a.at.cmp(&b.at));
+        }
+        rows
+    };
     for member in members {
         let named = [&member.id, &member.host, &member.client_id].map(String::clone);
         unassigned.retain(|at, _| !member.assignment.contains(at));
-        rows.extend(rows_of(client, &member.assignment, &committed, &named)?);
+        rows.extend(in_order(rows_of(
+            client,
+            &member.assignment,
+            &committed,
+            &named,
+        )?));
     }
     let unassigned: Vec<ClientTopicPartition> = unassigned.into_keys().collect();
     let no_member = [NOTHING; 3].map(str::to_owned);
-    rows.extend(rows_of(client, &unassigned, &committed, &no_member)?);
+    rows.extend(in_order(rows_of(
+        client,
+        &unassigned,
+        &committed,
+        &no_member,
+    )?));
     Ok(rows)
 }
 
 fn rows_of(
     client: &mut ToolClusterClient,
     partitions: &[ClientTopicPartition],
-    committed: &BTreeMap<ClientTopicPartition, i64>,
+    committed: &BTreeMap<ClientTopicPartition, CommittedOffset>,
     member: &[String; 3],
 ) -> ToolResult<Vec<DescribeGroupOffsetsRow>> {
     let mut sorted = partitions.to_vec();
@@ -154,7 +173,8 @@ fn rows_of(
             end => end.transpose()?,
         };
         rows.push(DescribeGroupOffsetsRow {
-            current: committed.get(&at).copied(),
+            current: committed.get(&at).map(|it| it.offset),
+            leader_epoch: committed.get(&at).and_then(|it| it.leader_epoch),
             end,
             at,
             member: member.clone(),
@@ -172,8 +192,10 @@ impl DescribeGroupOffsetsRow {
 fn print_offsets(
     group: &ConsumerGroupDescription,
     rows: &[DescribeGroupOffsetsRow],
+    options: &ConsumerGroupCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
+    const LEADER_EPOCH_COLUMN: usize = 3;
     if !has_rows(group, rows.len(), out)? {
         return Ok(());
     }
@@ -184,7 +206,7 @@ fn print_offsets(
     let topic_width = widest(&|row| width_of(&row.at.topic));
     let id_width = widest(&|row| width_of(&row.member[0]));
     let host_width = widest(&|row| width_of(&row.member[1]));
-    let widths = [
+    let mut widths = vec![
         group_width,
         topic_width,
         10,
@@ -197,11 +219,22 @@ fn print_offsets(
     ];
     let heading =
         "GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID";
-    writeln!(out, "\n{}", padded(heading.split(' '), &widths))?;
+    let mut heading: Vec<&str> = heading.split(' ').collect();
+    let has_epochs = options.verbose && group.epochs.is_some();
+    if has_epochs {
+        widths.insert(LEADER_EPOCH_COLUMN, 15);
+        heading.insert(LEADER_EPOCH_COLUMN, "LEADER-EPOCH");
+    }
+    writeln!(out, "\n{}", padded(heading, &widths))?;
     for row in rows {
         let place = [&group.id, &row.at.topic, &row.at.partition.to_string()];
+        let epoch = has_epochs.then(|| or_nothing(row.leader_epoch));
         let offsets = [row.current, row.end, row.lag()].map(or_nothing);
-        let cells = place.into_iter().chain(&offsets).chain(&row.member);
+        let cells = place
+            .into_iter()
+            .chain(&epoch)
+            .chain(&offsets)
+            .chain(&row.member);
         writeln!(out, "{}", padded(cells, &widths))?;
     }
     Ok(())
@@ -247,12 +280,56 @@ fn print_members(
         writeln!(out, "{} {assignment}", padded(cells, &widths))
     };
     let heading = "GROUP CONSUMER-ID GROUP-INSTANCE-ID HOST CLIENT-ID #PARTITIONS";
-    print(heading.split(' ').map(String::from).collect(), "ASSIGNMENT")?;
-    for member in &group.members {
-        let assignment = assignment_text(&member.assignment);
+    let mut assignments = assignment_columns(group).into_iter();
+    let heading = heading.split(' ').map(String::from).collect();
+    print(heading, &assignments.next().unwrap_or_default())?;
+    for (member, assignment) in group.members.iter().zip(assignments) {
         print(member_cells(group, member), &assignment)?;
     }
     Ok(())
+}
+
+/// What `--verbose` appends to the heading of the members, and then to each of their rows.
+fn assignment_columns(group: &ConsumerGroupDescription) -> Vec<String> {
+    let Some(epochs) = group.epochs else {
+        let rows = group
+            .members
+            .iter()
+            .map(|it| assignment_text(&it.assignment));
+        return ["ASSIGNMENT".to_owned()].into_iter().chain(rows).collect();
+    };
+    let heading = [
+        "CURRENT-EPOCH",
+        "CURRENT-ASSIGNMENT",
+        "TARGET-EPOCH",
+        "TARGET-ASSIGNMENT",
+        "UPGRADED",
+    ];
+    let mut rows = vec![heading.map(String::from)];
+    let mut protocols = BTreeSet::new();
+    for member in &group.members {
+        let progress = member.progress.as_ref();
+        let is_upgraded = progress.and_then(|it| it.is_upgraded);
+        protocols.extend(is_upgraded);
+        rows.push([
+            or_nothing(progress.map(|it| it.epoch)),
+            named_assignment_text(&member.assignment),
+            epochs.target.to_string(),
+            or_nothing(progress.map(|it| named_assignment_text(&it.target))),
+            or_nothing(is_upgraded),
+        ]);
+    }
+    let widest = |column: usize| {
+        rows.iter()
+            .map(|row| width_of(&row[column]))
+            .fold(20, usize::max)
+    };
+    let mut widths = vec![15, widest(1), 15, widest(3)];
+    // The last column is printed only while the group has members of both protocols.
+    if protocols.len() > 1 {
+        widths.push(0);
+    }
+    rows.iter().map(|row| padded(row, &widths)).collect()
 }
 
 fn member_cells(group: &ConsumerGroupDescription, member: &GroupMemberDescription) -> Vec<String> {
@@ -266,18 +343,66 @@ fn member_cells(group: &ConsumerGroupDescription, member: &GroupMemberDescriptio
     ]
 }
 
-fn print_state(group: &ConsumerGroupDescription, out: &mut dyn Write) -> ToolResult {
+fn print_state(
+    group: &ConsumerGroupDescription,
+    options: &ConsumerGroupCommandOptions,
+    out: &mut dyn Write,
+) -> ToolResult {
     if !has_rows(group, 1, out)? {
         return Ok(());
     }
     let (id, address) = &group.coordinator;
     let coordinator = format!("{address}  ({id})");
+    if let Some(epochs) = group.epochs {
+        let epochs = options.verbose.then_some(epochs);
+        return print_state_of_consumer_type(group, coordinator, epochs, out);
+    }
     let widths = [coordinator.chars().count().max(25), 25, 20, 15, 0];
     let heading = "GROUP,COORDINATOR (ID),ASSIGNMENT-STRATEGY,STATE,#MEMBERS";
     let (assignor, members) = (&group.assignor, &group.members.len().to_string());
     let cells = [&group.id, &coordinator, assignor, &group.state, members];
     writeln!(out, "\n{}", padded(heading.split(','), &widths))?;
     Ok(writeln!(out, "{}", padded(cells, &widths))?)
+}
+
+fn print_state_of_consumer_type(
+    group: &ConsumerGroupDescription,
+    coordinator: String,
+    epochs: Option<GroupEpochs>,
+    out: &mut dyn Write,
+) -> ToolResult {
+    let assignor = Some(&group.assignor).filter(|it| !it.is_empty());
+    let mut columns = vec![
+        ("GROUP", width_of(&group.id).max(15), group.id.clone()),
+        (
+            "COORDINATOR (ID)",
+            width_of(&coordinator).max(25),
+            coordinator,
+        ),
+        ("ASSIGNMENT-STRATEGY", 20, or_nothing(assignor)),
+        ("STATE", 20, group.state.clone()),
+    ];
+    if let Some(epochs) = epochs {
+        columns.push(("GROUP-EPOCH", 15, epochs.group.to_string()));
+        columns.push(("TARGET-ASSIGNMENT-EPOCH", 25, epochs.target.to_string()));
+    }
+    columns.push(("#MEMBERS", 0, group.members.len().to_string()));
+    let widths: Vec<usize> = columns.iter().map(|it| it.1).collect();
+    writeln!(out, "\n{}", padded(columns.iter().map(|it| it.0), &widths))?;
+    Ok(writeln!(
+        out,
+        "{}",
+        padded(columns.iter().map(|it| &it.2), &widths)
+    )?)
+}
+
+/// Formats sorted partitions as `a:0,1;b:2`.
+fn named_assignment_text(partitions: &[ClientTopicPartition]) -> String {
+    let topics = ClientTopicPartition::indexes_by_topic(partitions);
+    let texts = topics.map(|(topic, indexes)| format!("{topic}:{}", join(indexes, ",")));
+    let mut texts: Vec<String> = texts.collect();
+    texts.sort();
+    or_nothing((!texts.is_empty()).then(|| texts.join(";")))
 }
 
 /// Formats the partitions of each topic, without its name: `(0,1), (2)`.
@@ -316,16 +441,25 @@ fn offsets_json(group: &ConsumerGroupDescription, rows: &[DescribeGroupOffsetsRo
 }
 
 fn members_json(group: &ConsumerGroupDescription) -> Value {
+    let partitions = |all: &[ClientTopicPartition]| -> Value {
+        all.iter()
+            .map(|at| json!({"topic": at.topic, "partition": at.partition}))
+            .collect()
+    };
     let members = group.members.iter().map(|member| {
-        let partitions = member.assignment.iter();
-        let partitions = partitions.map(|at| json!({"topic": at.topic, "partition": at.partition}));
-        json!({
+        let mut json = json!({
             "consumerId": member.id,
             "groupInstanceId": member.instance_id,
             "host": member.host,
             "clientId": member.client_id,
-            "partitions": partitions.collect::<Vec<Value>>(),
-        })
+            "partitions": partitions(&member.assignment),
+        });
+        if let Some(progress) = &member.progress {
+            json["memberEpoch"] = progress.epoch.into();
+            json["targetPartitions"] = partitions(&progress.target);
+            json["upgraded"] = progress.is_upgraded.into();
+        }
+        json
     });
     let members: Vec<Value> = members.collect();
     json!({"group": group.id, "state": group.state, "members": members})
@@ -333,11 +467,16 @@ fn members_json(group: &ConsumerGroupDescription) -> Value {
 
 fn state_json(group: &ConsumerGroupDescription) -> Value {
     let (id, address) = &group.coordinator;
-    json!({
+    let mut json = json!({
         "group": group.id,
         "coordinator": {"id": id, "address": address},
         "assignmentStrategy": group.assignor,
         "state": group.state,
         "members": group.members.len(),
-    })
+    });
+    if let Some(epochs) = group.epochs {
+        json["groupEpoch"] = epochs.group.into();
+        json["targetAssignmentEpoch"] = epochs.target.into();
+    }
+    json
 }

@@ -12,7 +12,10 @@ use crate::clock::now_millis;
 use crate::java_order::{map_order, partition_hash};
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 use crate::tool_error::{ToolError, ToolResult};
-use client::{ClientIsolationLevel, ClientTopicPartition, OffsetSpec, ToolClusterClient};
+use client::{
+    ClientIsolationLevel, ClientTopicPartition, ConsumerGroupDescription, OffsetSpec,
+    ToolClusterClient,
+};
 use client::{note, terminal};
 
 /// Resets offsets, or only prints the new ones.
@@ -38,8 +41,16 @@ pub fn reset(
         ProgressBarUnit::Items,
         groups.len() as u64,
     );
+    let mut has_classic_group = false;
     for id in bar.counting(groups) {
-        match reset_group(client, options, &id, file.get(&id), out) {
+        let plan = client
+            .describe_group(&id)
+            .map_err(ToolError::from)
+            .and_then(|group| {
+                has_classic_group |= group.epochs.is_none();
+                reset_group(client, options, &group, file.get(&id), out)
+            });
+        match plan {
             Err(ToolError::Client(error)) if !is_only => {
                 client.note_lacking(&error);
                 print_error(out, &format!("Group '{id}' is not reset: {error}"))?;
@@ -52,8 +63,10 @@ pub fn reset(
         print_json(&plans, out)
     } else if options.reset.export {
         print_csv(&plans, options, out)
-    } else {
+    } else if has_classic_group || plans.is_empty() {
         print_table(&plans, out)
+    } else {
+        print_fitted_table(&plans, out)
     }
 }
 
@@ -83,11 +96,11 @@ fn read_file(
 fn reset_group(
     client: &mut ToolClusterClient,
     options: &ConsumerGroupCommandOptions,
-    id: &str,
+    group: &ConsumerGroupDescription,
     in_file: Option<&OffsetResetPlan>,
     out: &mut dyn Write,
 ) -> ToolResult<Vec<(ClientTopicPartition, i64)>> {
-    let group = client.describe_group(id)?;
+    let id = &group.id;
     if !matches!(group.state.as_str(), "Empty" | "Dead") {
         let text = format!(
             "Assignments can only be reset if the group '{id}' is inactive, but the current state \
@@ -168,6 +181,33 @@ fn print_table(plans: &OffsetResetPlans, out: &mut dyn Write) -> ToolResult {
         let group = terminal::cell(group);
         for (ClientTopicPartition { topic, partition }, offset) in plan {
             writeln!(out, "{group:30} {topic:30} {partition:<10} {offset:<15}")?;
+        }
+    }
+    Ok(())
+}
+
+/// Prints the table as Kafka 4.3 does, whose columns fit their cells.
+fn print_fitted_table(plans: &OffsetResetPlans, out: &mut dyn Write) -> ToolResult {
+    let groups = plans
+        .iter()
+        .map(|(group, _)| terminal::cell(group).chars().count());
+    let topics = plans
+        .iter()
+        .flat_map(|(_, plan)| plan)
+        .map(|(at, _)| at.topic.len());
+    let (first, second) = (groups.fold(15, usize::max), topics.fold(15, usize::max));
+    writeln!(
+        out,
+        "\n{:first$} {:second$} PARTITION  NEW-OFFSET",
+        "GROUP", "TOPIC"
+    )?;
+    for (group, plan) in plans {
+        let group = terminal::cell(group);
+        for (ClientTopicPartition { topic, partition }, offset) in plan {
+            writeln!(
+                out,
+                "{group:first$} {topic:second$} {partition:<10} {offset}"
+            )?;
         }
     }
     Ok(())

@@ -1,6 +1,6 @@
 //! Formats the records of `__consumer_offsets`.
 
-use formats::internal::{GROUP_SCHEMAS, decode_members};
+use formats::internal::{decode_members, group_schema};
 
 use super::decoder::{DumpLogDecodedKeyAndPayload, DumpLogDecoderInput};
 use super::fatal_error::{DumpLogFatalError, DumpResult};
@@ -37,10 +37,7 @@ enum GroupRecordDecodeError {
 
 fn texts(key: &[u8], value: Option<&[u8]>) -> Result<(String, String), GroupRecordDecodeError> {
     let (kind, key) = versioned(key, "key")?;
-    let schema = usize::try_from(kind)
-        .ok()
-        .and_then(|at| GROUP_SCHEMAS.get(at));
-    let schema = *schema.ok_or(GroupRecordDecodeError::UnknownType(kind))?;
+    let schema = group_schema(kind).ok_or(GroupRecordDecodeError::UnknownType(kind))?;
     let key = read(&format!("{schema}Key"), key, kind, "key")?;
     let key = OrderedJsonValue::object([
         ("type", OrderedJsonValue::Text(kind.to_string())),

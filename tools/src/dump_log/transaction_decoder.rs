@@ -82,11 +82,28 @@ fn value_text(bytes: &[u8]) -> DumpResult<String> {
     }
     Ok(format!(
         "producerId:{},producerEpoch:{},state={state},partitions=[{}],\
-         txnLastUpdateTimestamp={},txnTimeoutMs={}",
+         txnLastUpdateTimestamp={},txnTimeoutMs={}{}",
         value.producer_id,
         value.producer_epoch,
         join(partitions.into_entries(), ","),
         value.transaction_last_update_timestamp_ms,
         value.transaction_timeout_ms,
+        tagged_fields(&value),
     ))
+}
+
+/// The fields of Kafka 4 that are set, so that a record of Kafka 3.9 has the line of its tool.
+fn tagged_fields(value: &TransactionLogValue<'_>) -> String {
+    let fields = [
+        ("previousProducerId", value.previous_producer_id, -1),
+        ("nextProducerId", value.next_producer_id, -1),
+        ("nextProducerEpoch", value.next_producer_epoch.into(), -1),
+        (
+            "clientTransactionVersion",
+            value.client_transaction_version.into(),
+            0,
+        ),
+    ];
+    let set = fields.iter().filter(|(_, value, default)| value != default);
+    join(set.map(|(name, value, _)| format!(",{name}={value}")), "")
 }

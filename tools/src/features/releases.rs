@@ -4,41 +4,17 @@
 use std::io::Write;
 
 use clap::Subcommand;
-use client::join::join;
-use controller::image::{KRAFT_VERSION, METADATA_VERSION};
-use controller::standalone_bootstrap::METADATA_VERSION_LEVEL;
+use controller::image::{ELR_VERSION, METADATA_VERSION};
+use controller::record_codec::ELR_LEVEL_MIN;
+use controller::release_levels::{KAFKA_FEATURES, default_levels};
+use controller::standalone_bootstrap::METADATA_VERSION_LEVEL_DEFAULT;
 use protocol::metadata_version::MetadataVersion;
 
 use super::{metadata_version_level, name_and_level};
 use crate::tool_error::{ToolError, ToolResult};
 
-const ELIGIBLE_REPLICAS: &str = "eligible.leader.replicas.version";
-
-/// The levels of `metadata.version` that only Kafka 4 runs.
-const KAFKA_4: [(i16, &str); 9] = [
-    (22, "4.0-IV0"),
-    (23, "4.0-IV1"),
-    (24, "4.0-IV2"),
-    (25, "4.0-IV3"),
-    (26, "4.1-IV0"),
-    (27, "4.1-IV1"),
-    (28, "4.2-IV0"),
-    (29, "4.2-IV1"),
-    (30, "4.3-IV0"),
-];
-
-/// Each feature with its highest level, and the level of `metadata.version` from which that is its default.
-const FEATURES: [(&str, i16, i16); 6] = [
-    (KRAFT_VERSION, 1, 21),
-    ("transaction.version", 2, 24),
-    ("group.version", 1, 22),
-    (ELIGIBLE_REPLICAS, 1, 26),
-    ("share.version", 1, 28),
-    ("streams.version", 1, 29),
-];
-
 /// A feature's level, and the level of `metadata.version` that it requires.
-const DEPENDENCIES: [((&str, i16), i16); 1] = [((ELIGIBLE_REPLICAS, 1), 23)];
+const DEPENDENCIES: [((&str, i16), i16); 1] = [((ELR_VERSION, 1), ELR_LEVEL_MIN)];
 
 /// The subcommands that need neither a cluster nor a node.
 #[derive(Subcommand)]
@@ -63,8 +39,8 @@ impl ReleaseLookup {
             Self::VersionMapping { release_version } => {
                 let release = release_version
                     .clone()
-                    .map_or_else(|| name_of(METADATA_VERSION_LEVEL), Ok)?;
-                let level = level_of(&release)?;
+                    .map_or_else(|| name_of(METADATA_VERSION_LEVEL_DEFAULT), Ok)?;
+                let level = metadata_version_level(&release)?;
                 writeln!(out, "{METADATA_VERSION}={level} ({release})")?;
                 default_levels(level)
                     .try_for_each(|(name, level)| Ok(writeln!(out, "{name}={level}")?))
@@ -76,36 +52,8 @@ impl ReleaseLookup {
     }
 }
 
-/// Like [`metadata_version_level`], also for the releases of Kafka 4.
-pub fn level_of(release: &str) -> ToolResult<i16> {
-    let given = join(release.split('.').take(2), ".");
-    let is_meant = |name: &str| name == given || name.split('-').next() == Some(&given);
-    match KAFKA_4.iter().rfind(|(_, name)| is_meant(name)) {
-        Some((level, _)) => Ok(*level),
-        None => metadata_version_level(release).map_err(|known| {
-            ToolError::usage(format!(
-                "{known}, {}",
-                KAFKA_4.map(|(_, name)| name).join(", ")
-            ))
-        }),
-    }
-}
-
-/// The other features of a new cluster with this level of `metadata.version`.
-pub fn default_levels(metadata_level: i16) -> impl Iterator<Item = (&'static str, i16)> {
-    FEATURES
-        .into_iter()
-        .map(move |(name, level, since)| (name, if metadata_level < since { 0 } else { level }))
-}
-
 fn name_of(level: i16) -> ToolResult<String> {
-    let later = KAFKA_4
-        .iter()
-        .find(|(of, _)| *of == level)
-        .map(|(_, name)| (*name).to_owned());
-    let name = MetadataVersion::from_level(level)
-        .map(|it| it.to_string())
-        .or(later);
+    let name = MetadataVersion::from_level(level).map(|it| it.to_string());
     name.ok_or_else(|| ToolError::usage(format!("Unknown {METADATA_VERSION} {level}")))
 }
 
@@ -117,7 +65,7 @@ fn dependencies_of(text: &str) -> ToolResult<String> {
             name_of(level)?
         ));
     }
-    let Some((_, highest, _)) = FEATURES.iter().find(|(known, ..)| *known == name) else {
+    let Some((_, highest, _)) = KAFKA_FEATURES.iter().find(|(known, ..)| *known == name) else {
         return Err(ToolError::usage(format!("Unknown feature: {name}")));
     };
     if !(0..=*highest).contains(&level) {

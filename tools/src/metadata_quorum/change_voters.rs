@@ -87,6 +87,7 @@ impl NewQuorumVoter {
             voter_id: self.id.0,
             voter_directory_id: self.directory_id,
             listeners: listeners.collect(),
+            ..Default::default()
         };
         client.change(|client| {
             let response = client.send_towards_quorum_leader(&request)?;

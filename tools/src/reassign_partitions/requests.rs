@@ -131,6 +131,7 @@ pub fn alter<'a>(
     let request = AlterPartitionReassignmentsRequest {
         timeout_ms: controller_timeout_ms(client),
         topics: topics.collect(),
+        ..Default::default()
     };
     client.retry(|client| {
         let response = client.send_to_controller(&request)?;

@@ -10,7 +10,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use client::note;
 use config::NodeStorageSettings;
+use controller::MetadataRecord;
 use controller::image::METADATA_VERSION;
+use controller::release_levels::first_features;
 use engine::directory::format::FormattedLogDirectoryFiles;
 use engine::{MetaProperties, MetaPropertiesVersion, identity_file};
 use protocol::ids::{BrokerId, Uuid};
@@ -38,7 +40,7 @@ pub struct StorageFormatCommandOptions {
     /// Leave formatted directories as they are, and format the others.
     #[arg(long, short = 'g')]
     ignore_formatted: bool,
-    /// The metadata.version of a new cluster, from 3.3-IV0 to the default 3.9-IV0.
+    /// The release of Kafka whose levels of features a new cluster gets, from 3.3 to 4.3; by default 3.9.
     #[arg(long, short = 'r', value_name = "VERSION")]
     release_version: Option<String>,
     /// The level of a feature, such as kraft.version=1; may be given several times.
@@ -66,6 +68,8 @@ pub struct LogDirectoryFormatPlan<'a> {
     cluster_id: &'a str,
     node: BrokerId,
     metadata_version_level: i16,
+    /// The records of that level and of the other features.
+    features: Vec<MetadataRecord>,
     credentials: BootstrapScramCredentials,
     initial_voters: Option<VotersRecord<'static>>,
 }
@@ -116,6 +120,12 @@ pub fn run(options: &StorageFormatCommandOptions, out: &mut dyn Write) -> ToolRe
         }
         (true, false) => writeln!(out, "No log directory that can be read needs formatting.")?,
         (false, _) => {}
+    }
+    let has_default_levels = options.release_version.is_none() && options.feature.is_empty();
+    if has_default_levels && formatted.is_empty() && settings.is_controller() {
+        note!(
+            "For the features of Kafka 4, format with --release-version 4.3, or later run `chiplog features upgrade --release-version 4.3`."
+        );
     }
     for path in map_order(unformatted, |path| java_hash(&path.to_string_lossy())) {
         let version = level_name(METADATA_VERSION, plan.metadata_version_level);
@@ -169,8 +179,10 @@ impl StorageFormatCommandOptions {
         };
         // Clap's errors would show the password.
         let credentials = BootstrapScramCredentials::parse(&self.add_scram);
+        let level = features.metadata_version_level()?;
         Ok(LogDirectoryFormatPlan {
-            metadata_version_level: features.metadata_version_level()?,
+            metadata_version_level: level,
+            features: features.records(level)?,
             credentials: credentials.map_err(ToolError::Usage)?,
             initial_voters,
             ..plan
@@ -179,7 +191,7 @@ impl StorageFormatCommandOptions {
 }
 
 impl<'a> LogDirectoryFormatPlan<'a> {
-    /// The plan of `format` with only `--config` and `--cluster-id`.
+    /// The plan of a node that formats itself, with the levels of `chiplog.format.release.version`.
     pub fn without_options(
         settings: &'a NodeStorageSettings,
         cluster_id: &'a str,
@@ -201,7 +213,8 @@ impl<'a> LogDirectoryFormatPlan<'a> {
             settings,
             cluster_id,
             node: settings.node_id().ok_or_else(no_id)?,
-            metadata_version_level: RequestedInitialFeatures::default().metadata_version_level()?,
+            metadata_version_level: settings.level_of_new_cluster(),
+            features: first_features(settings.level_of_new_cluster(), &[]),
             credentials: BootstrapScramCredentials::default(),
             initial_voters: None,
         })
@@ -213,8 +226,7 @@ impl<'a> LogDirectoryFormatPlan<'a> {
             .voters_in(path)
             .map(server::encode_initial_voters_snapshot);
         let voters = voters.transpose().map_err(ToolError::message_of)?;
-        let bootstrap =
-            server::encode_bootstrap_checkpoint(self.metadata_version_level, &self.credentials);
+        let bootstrap = server::encode_bootstrap_checkpoint(&self.features, &self.credentials);
         let directory_id = self
             .voter_directory_id(path)
             .unwrap_or_else(server::random_uuid);

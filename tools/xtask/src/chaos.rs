@@ -51,7 +51,7 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
         options.entry("minutes").or_insert("5");
     }
     let quorum = options.remove("kraft");
-    peers::run_for_quorum(quorum)?;
+    peers::run()?;
     let mut command = cargo_command();
     command
         .args(["test", "--locked", "--package", "chiplog-chaos-tests", "--"])

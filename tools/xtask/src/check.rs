@@ -122,11 +122,7 @@ fn prepare(coverage: Suite) -> Result<(), XtaskError> {
     console::run(LintMode::Check)?;
     match coverage {
         Suite::Standard => Ok(()),
-        Suite::Full => {
-            let repeat_with = "cargo xtask peers kafka-4";
-            timed("Kafka 4's jars", repeat_with, peers::run_with_kafka_4)?;
-            clients::download()
-        }
+        Suite::Full => clients::download(),
     }
 }
 

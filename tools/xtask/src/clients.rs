@@ -31,9 +31,7 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
         }
     }
     settings.extend(quorum.map(|quorum| ("CHIPLOG_TEST_KRAFT", OsString::from(quorum))));
-    timed("Kafka's jars", "cargo xtask peers", || {
-        peers::run_for_quorum(quorum)
-    })?;
+    timed("Kafka's jars", "cargo xtask peers", peers::run)?;
     download()?;
     let again = format!("cargo xtask clients {}", arguments.join(" "));
     timed("build of the chiplog command", &again, || {

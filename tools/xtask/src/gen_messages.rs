@@ -2,14 +2,14 @@
 //! from the schemas in Kafka's jars, or checks that they are up to date.
 //!
 //! The schemas are read from the jars that `cargo xtask peers` downloads, or from those in
-//! DIRECTORY. The generated files are committed. The steps are: read the jars ([`jars`]), parse the
+//! DIRECTORY. The generated files are committed. The steps are: read the jars ([`jars`]), [`merge`] both releases, parse the
 //! schemas ([`schema`]), choose names ([`names`]), and write the files ([`emit`], [`table`],
 //! [`layouts`]).
 
 mod emit;
 mod jars;
-mod later_versions;
 mod layouts;
+mod merge;
 mod names;
 mod private_fields;
 mod schema;
@@ -20,12 +20,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use serde_json::Value;
+
 use crate::peers;
 use crate::step::{XtaskError, succeed, target_directory, workspace_root};
 use schema::{MessageSchema, MessageSchemaKind};
 
-/// The version of Kafka whose messages are generated.
-const KAFKA_VERSION: &str = "3.9.1";
+/// The releases of Kafka whose messages are generated, each with the folder of its jars in `target/peers`.
+const RELEASES: [(&str, &str); 2] = [("3.9.1", "libs"), ("4.3.1", "kafka-4/libs")];
 
 /// Whether to write or to check the generated files.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,23 +40,23 @@ pub enum CodegenMode {
 
 /// Generates the messages from the jars in `directory`, or from those of `cargo xtask peers`.
 pub fn run(purpose: CodegenMode, directory: Option<&str>) -> Result<(), XtaskError> {
-    let directory = match directory {
-        Some(directory) => PathBuf::from(directory),
-        None => {
-            peers::run()?;
-            target_directory().join("peers/libs")
-        }
-    };
-    let schemas = jars::schemas(&directory, KAFKA_VERSION)?;
-    let parsed = |amend: fn(&str, &str) -> String| {
-        let messages = schemas.iter().map(|(path, text)| {
-            schema::parse(&amend(path, &later_versions::added_to(path, text)))
-                .map_err(|e| XtaskError::new(format!("{path}: {e}")))
+    if directory.is_none() {
+        peers::run()?;
+    }
+    let [old, new] = RELEASES.map(|(release, folder)| {
+        let downloaded = target_directory().join("peers").join(folder);
+        jars::schemas(&directory.map_or(downloaded, PathBuf::from), release)
+    });
+    let schemas = merge::schemas(&old?, &new?).map_err(XtaskError::new)?;
+    let parsed = |amend: fn(&mut Value)| {
+        let messages = schemas.iter().cloned().map(|mut json| {
+            amend(&mut json);
+            schema::parse(&json).map_err(|e| XtaskError::new(format!("{}: {e}", json["name"])))
         });
         modules(messages.collect::<Result<_, _>>()?)
     };
-    let modules = parsed(private_fields::added_to)?;
-    let files = files(&modules, &parsed(|_, text| text.to_owned())?);
+    let modules = parsed(private_fields::add_to)?;
+    let files = files(&modules, &parsed(|_| {})?);
     match purpose {
         CodegenMode::Write => {
             for folder in ["protocol/src/messages", "protocol/src/records"] {
@@ -185,6 +187,7 @@ fn module_of(message: &MessageSchema) -> Result<(&'static str, String), XtaskErr
         MessageSchemaKind::Data
             if name.starts_with("ConsumerGroup")
                 || name.starts_with("ShareGroup")
+                || name.starts_with("StreamsGroup")
                 || name.starts_with("GroupMetadata")
                 || name.starts_with("OffsetCommit") =>
         {

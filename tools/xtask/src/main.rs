@@ -46,9 +46,7 @@ usage: cargo xtask <chore>
   console [--write]
                  format, lints and types of the console's scripts (needs Node.js and npm); --write
                  formats them, and renews the vendored files
-  peers [kafka-4]
-                 bring Apache Kafka's jars into target/peers (needs Java and Maven); with kafka-4 also
-                 those of Kafka 4, for the benchmarks and long tests
+  peers          bring Apache Kafka's jars into target/peers (needs Java and Maven)
   data           bring the real data set of the tests into target/data (needs Python and pip)
   gen-messages [--check] [--jars DIRECTORY]
                  write protocol/src/messages from the schemas of Kafka's jars; --check compares
@@ -81,8 +79,7 @@ fn run(arguments: &[String]) -> Result<(), XtaskError> {
         ["package", arguments @ ..] => package::run(arguments),
         ["console"] => console::run(LintMode::Check),
         ["console", "--write"] => console::run(LintMode::Write),
-        ["peers"] => peers::run(),
-        ["peers", "kafka-4"] => peers::run_with_kafka_4(),
+        ["peers"] | ["peers", "kafka-4"] => peers::run(),
         ["data"] => data::run(),
         ["gen-messages"] => gen_messages::run(CodegenMode::Write, None),
         ["gen-messages", "--check"] => gen_messages::run(CodegenMode::Check, None),

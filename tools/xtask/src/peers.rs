@@ -3,9 +3,8 @@
 //!
 //! tests/peers/pom.xml selects the versions. The jars are downloaded to target/peers/libs, with a
 //! copy of the pom; they are downloaded again if the pom changes. Beside them is an archive of
-//! their classes, with which the JVMs of tests start sooner. jmx_exporter and the metadata shell
-//! each have a pom and a folder of their own below both. So has Kafka 4, which only the benchmarks
-//! and long tests run: `cargo xtask peers kafka-4`.
+//! their classes, with which the JVMs of tests start sooner. Kafka 4, jmx_exporter and the metadata shell
+//! each have a pom and a folder of their own below both.
 
 use std::fs;
 use std::path::Path;
@@ -19,25 +18,10 @@ pub fn run() -> Result<(), XtaskError> {
     let peers = target_directory().join("peers");
     require_java()?;
     resolve_if_changed(&poms.join("pom.xml"), &peers)?;
-    for name in ["jmx-exporter", "shell"] {
+    for name in ["jmx-exporter", "shell", "kafka-4"] {
         resolve_if_changed(&poms.join(name).join("pom.xml"), &peers.join(name))?;
     }
     archive_classes(&peers)
-}
-
-/// Like [`run`], and also downloads the jars of Kafka 4. The benchmarks take ZooKeeper from the others.
-pub fn run_with_kafka_4() -> Result<(), XtaskError> {
-    run()?;
-    let pom = workspace_root().join("tests/peers/kafka-4/pom.xml");
-    resolve_if_changed(&pom, &target_directory().join("peers/kafka-4"))
-}
-
-/// Downloads the jars that tests need with this value of `CHIPLOG_TEST_KRAFT`.
-pub fn run_for_quorum(quorum: Option<&str>) -> Result<(), XtaskError> {
-    match quorum {
-        Some(quorum) if quorum.contains("4.3") => run_with_kafka_4(),
-        _ => run(),
-    }
 }
 
 /// Downloads the dependencies of `pom` to `libs` in `directory`, unless that has a copy of the pom.

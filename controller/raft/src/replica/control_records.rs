@@ -33,13 +33,7 @@ impl RaftReplica {
         })];
         let level = self.log().voter_set().kraft_version;
         if level > 0 || self.settings.node.static_voters.is_empty() {
-            let version = KRaftVersionRecord {
-                version: 0,
-                kraft_version: level.max(1),
-            };
-            records.push(record(ControlRecordType::KraftVersion, |out| {
-                version.encode(out, 0)
-            }));
+            records.push(version_record(level.max(1)));
             let voters = self
                 .voters
                 .iter()
@@ -52,8 +46,11 @@ impl RaftReplica {
         self.control_batch(&records)
     }
 
+    /// The first voters in the log of a static quorum come with the level that allows them.
     pub(super) fn batch_of_voters(&self, voters: &[RaftVoterEntry]) -> Vec<u8> {
-        self.control_batch(&[voters_record(voters)])
+        let mut records = Vec::from_iter(self.is_static().then(|| version_record(1)));
+        records.push(voters_record(voters));
+        self.control_batch(&records)
     }
 
     pub(super) fn own_entry(&self) -> RaftVoterEntry {
@@ -81,6 +78,16 @@ impl RaftReplica {
         }
         batch.finish()
     }
+}
+
+fn version_record(kraft_version: i16) -> RaftControlRecord {
+    let version = KRaftVersionRecord {
+        version: 0,
+        kraft_version,
+    };
+    record(ControlRecordType::KraftVersion, |out| {
+        version.encode(out, 0)
+    })
 }
 
 fn voters_record(voters: &[RaftVoterEntry]) -> RaftControlRecord {

@@ -26,6 +26,8 @@ pub(super) struct RaftFollowerState {
     pub has_fetched: bool,
     /// Whether the last fetch has succeeded.
     pub is_served: bool,
+    /// Whether this leader needs no further UpdateRaftVoter in a static quorum.
+    pub has_reported: bool,
     has_leader_resigned: bool,
 }
 
@@ -35,6 +37,7 @@ impl RaftFollowerState {
             endpoint,
             has_fetched: false,
             is_served: false,
+            has_reported: false,
             has_leader_resigned: false,
         }
     }
@@ -48,6 +51,8 @@ impl RaftReplica {
     pub(super) fn poll_fetch(&mut self) {
         if let RaftRole::Follower(follower) = &self.role
             && follower.is_served
+            // A leader takes no update before it has committed a record.
+            && self.fetcher.leader_high_watermark().is_some()
         {
             self.update_own_entry(follower.endpoint.clone());
         }

@@ -70,6 +70,7 @@ impl RaftReplica {
             sender: self.key(),
             epoch: self.state.epoch,
             body,
+            high_watermark: None,
         };
         let id = self.next_request;
         self.lanes

@@ -12,7 +12,7 @@ use super::requests::RaftRequestBody;
 use super::serve_fetch::RaftWaitingFetch;
 use super::{RaftReplica, RaftReplicaAction, RaftReplicaReport, RaftRequestLane, RaftRole};
 use crate::log_summary::RaftBatchError;
-use crate::voter_set::RaftReplicaKey;
+use crate::voter_set::{RaftReplicaKey, RaftVoterEntry};
 
 /// An observer is forgotten after this time without a fetch, as in Kafka.
 const OBSERVER_SILENCE_MAX: Duration = Duration::from_secs(300);
@@ -31,6 +31,8 @@ pub(super) struct RaftLeaderState {
     pub waiting: Vec<RaftWaitingFetch>,
     /// The token of the change of voters that waits for its commit.
     pub voter_change: Option<u64>,
+    /// What the voters of a static quorum have said about themselves.
+    pub reported: BTreeMap<BrokerId, RaftVoterEntry>,
 }
 
 /// What the fetches of another node have shown.
@@ -221,6 +223,7 @@ impl RaftReplica {
             acknowledged: BTreeMap::new(),
             waiting: Vec::new(),
             voter_change: None,
+            reported: BTreeMap::new(),
         })));
         self.deadline = self.now + self.quorum_timeout();
         self.report(RaftReplicaReport::Leading(self.state.epoch));

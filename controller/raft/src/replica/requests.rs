@@ -26,6 +26,8 @@ pub struct RaftRequest {
     pub(super) sender: RaftReplicaKey,
     pub(super) epoch: LeaderEpoch,
     pub(super) body: RaftRequestBody,
+    /// What the sender of a fetch knows, from version 18 on (KIP-1166).
+    pub(super) high_watermark: Option<Offset>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -217,9 +219,9 @@ impl RaftRequest {
     fn vote(&self, vote: RaftVoteRequest) -> vote::VoteRequest<'_> {
         let partition = vote::RequestPartitionData {
             partition_index: 0,
-            candidate_epoch: self.epoch.0,
-            candidate_id: self.sender.id.0,
-            candidate_directory_id: self.sender.directory,
+            replica_epoch: self.epoch.0,
+            replica_id: self.sender.id.0,
+            replica_directory_id: self.sender.directory,
             voter_directory_id: vote.voter.directory,
             last_offset_epoch: vote.log_end.epoch.0,
             last_offset: vote.log_end.offset.0,
@@ -247,6 +249,7 @@ impl RaftRequest {
             sender,
             epoch,
             body,
+            high_watermark: None,
         }
     }
 
@@ -257,11 +260,11 @@ impl RaftRequest {
             log_end: log_end(partition.last_offset, partition.last_offset_epoch),
             is_pre_vote: partition.pre_vote,
         });
-        let sender = key(partition.candidate_id, partition.candidate_directory_id);
+        let sender = key(partition.replica_id, partition.replica_directory_id);
         Some(Self::new(
             request.cluster_id.as_deref(),
             sender,
-            partition.candidate_epoch,
+            partition.replica_epoch,
             body,
         ))
     }
@@ -322,12 +325,11 @@ impl RaftRequest {
         // A version has one of the two ids, and the other is -1.
         let id = request.replica_id.max(request.replica_state.replica_id);
         let sender = key(id, partition.replica_directory_id);
-        Some(Self::new(
-            request.cluster_id.as_deref(),
-            sender,
-            partition.current_leader_epoch,
-            body,
-        ))
+        let cluster_id = request.cluster_id.as_deref();
+        Some(Self {
+            high_watermark: Some(Offset(partition.high_watermark)).filter(|it| it.0 != i64::MAX),
+            ..Self::new(cluster_id, sender, partition.current_leader_epoch, body)
+        })
     }
 
     fn of_fetch_snapshot(request: &fetch_snapshot::FetchSnapshotRequest<'_>) -> Option<Self> {

@@ -24,7 +24,7 @@ pub(super) struct RaftWaitingFetch {
     token: u64,
     replica: RaftReplicaKey,
     offset: Offset,
-    /// The last one that was sent to it, or the present one if it is not tracked.
+    /// The one in its request, else the last one that was sent to it, or the present one if it is not tracked.
     known_high_watermark: Option<Offset>,
     deadline: Instant,
 }
@@ -58,7 +58,7 @@ impl RaftReplica {
                     Some(body) => Ok(body),
                     None => {
                         let deadline = self.now + wait_max.min(self.settings.fetch_timeout / 2);
-                        return self.on_valid_fetch(token, replica, from.offset, deadline);
+                        return self.on_valid_fetch(token, request, from.offset, deadline);
                     }
                 }
             }
@@ -148,22 +148,23 @@ impl RaftReplica {
     fn on_valid_fetch(
         &mut self,
         token: u64,
-        replica: RaftReplicaKey,
+        request: &RaftRequest,
         offset: Offset,
         deadline: Instant,
     ) {
+        let replica = request.sender;
         self.record_fetch(replica, Some(offset));
         self.note_acknowledged(replica, offset);
         let now = self.now;
         if let RaftRole::Leader(leader) = &mut self.role {
             let progress = leader.replicas.get(&replica);
+            let sent = progress.map_or(leader.high_watermark, |it| it.sent_high_watermark);
             let has_room = leader.waiting.len() < WAITING_FETCHES_MAX;
             leader.waiting.push(RaftWaitingFetch {
                 token,
                 replica,
                 offset,
-                known_high_watermark: progress
-                    .map_or(leader.high_watermark, |it| it.sent_high_watermark),
+                known_high_watermark: request.high_watermark.or(sent),
                 deadline: if has_room { deadline } else { now },
             });
         }

@@ -1,10 +1,12 @@
-//! Adds, removes and updates voters (KIP-853).
+//! Adds, removes and updates voters, and makes a static quorum dynamic (KIP-853).
 //!
 //! Invariant: a set differs from the one before it in at most one voter, and is appended only when that one and a record
 //! of the leader's epoch are committed. So the majorities of any two sets that are in use overlap.
 
+use std::fmt;
+
 use protocol::error::ErrorCode;
-use protocol::ids::LeaderEpoch;
+use protocol::ids::{BrokerId, LeaderEpoch};
 
 use super::requests::RaftRequestBody;
 use super::responses::RaftResponseBody;
@@ -18,6 +20,18 @@ pub enum RaftVoterChange {
     Add(RaftVoterEntry),
     /// A voter becomes an observer.
     Remove(RaftReplicaKey),
+    /// The static voters are recorded in the log with their directories, at kraft.version 1.
+    MakeDynamic,
+}
+
+impl fmt::Display for RaftVoterChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Add(entry) => write!(f, "add the voter {}", entry.key),
+            Self::Remove(key) => write!(f, "remove the voter {key}"),
+            Self::MakeDynamic => f.write_str("raise kraft.version to 1"),
+        }
+    }
 }
 
 /// Why the voters were not changed, or why that is not known.
@@ -59,8 +73,15 @@ impl RaftReplica {
         change: &RaftVoterChange,
     ) -> Result<Vec<RaftVoterEntry>, RaftVoterChangeError> {
         self.check_may_change_voters()?;
+        if self.is_static() && *change != RaftVoterChange::MakeDynamic {
+            let message =
+                "Cluster doesn't support changing voters because the kraft.version feature is 0";
+            return reject(ErrorCode::UnsupportedVersion, message);
+        }
         let mut voters = self.voters.clone();
         match change {
+            RaftVoterChange::MakeDynamic if self.is_static() => voters = self.reported_voters()?,
+            RaftVoterChange::MakeDynamic => {}
             RaftVoterChange::Add(new) => {
                 self.check_new_voter(new)?;
                 voters.push(new.clone());
@@ -123,6 +144,15 @@ impl RaftReplica {
         self.check_leads(epoch)?;
         self.check_may_change_voters().map_err(|error| error.code)?;
         self.check_entry(entry).map_err(|error| error.code)?;
+        if self.is_static() {
+            if !self.is_voter(entry.key) {
+                return Err(ErrorCode::VoterNotFound);
+            }
+            if let RaftRole::Leader(leader) = &mut self.role {
+                leader.reported.insert(entry.key.id, entry.clone());
+            }
+            return Ok(RaftResponseBody::Empty);
+        }
         let mut voters = self.voters.clone();
         let known = voters.iter_mut().find(|it| it.key == entry.key);
         known.ok_or(ErrorCode::VoterNotFound)?.clone_from(entry);
@@ -132,16 +162,52 @@ impl RaftReplica {
         Ok(RaftResponseBody::Empty)
     }
 
-    /// Asks the leader to record this voter's addresses, if they have changed.
-    pub(super) fn update_own_entry(&mut self, leader: RaftEndpoint) {
-        let mut known = self.voters.iter().filter(|it| it.key == self.key());
-        if known.any(|it| it.listeners != self.settings.listeners)
-            && self.log().voter_set().kraft_version > 0
-            && self.is_free(RaftRequestLane::UpdateVoter)
+    /// What makes this node a voter, if it follows the leader of a dynamic quorum as an observer and has caught up.
+    /// A voter with its id and another directory is removed first.
+    pub fn change_to_join(&self) -> Option<RaftVoterChange> {
+        let is_ready = self.is_in_contact() && self.has_caught_up() && !self.is_stopping;
+        if !is_ready
+            || self.is_static()
+            || self.leader_state().is_some()
+            || self.is_voter(self.key())
         {
+            return None;
+        }
+        Some(
+            match self.voters.iter().find(|it| it.key.id == self.key().id) {
+                Some(former) => RaftVoterChange::Remove(former.key),
+                None => RaftVoterChange::Add(self.own_entry()),
+            },
+        )
+    }
+
+    /// Asks the leader to record this voter's addresses, if they have changed. In a static quorum each leader is told
+    /// once, since it needs them to make the quorum dynamic.
+    pub(super) fn update_own_entry(&mut self, leader: RaftEndpoint) {
+        let is_due = match &self.role {
+            RaftRole::Follower(follower) if self.is_static() => {
+                !follower.has_reported
+                    && self.is_voter(self.key())
+                    && !self.key().directory.is_zero()
+            }
+            _ => {
+                let mut known = self.voters.iter().filter(|it| it.key == self.key());
+                known.any(|it| it.listeners != self.settings.listeners)
+            }
+        };
+        if is_due && self.is_free(RaftRequestLane::UpdateVoter) {
             let body = RaftRequestBody::UpdateVoter(self.own_entry());
             self.send(RaftRequestLane::UpdateVoter, leader, body);
         }
+    }
+
+    /// Completes UpdateRaftVoter. Releases that cannot make a quorum dynamic return UNSUPPORTED_VERSION.
+    pub(super) fn on_own_entry_sent(&mut self, outcome: ErrorCode) {
+        if let RaftRole::Follower(follower) = &mut self.role {
+            follower.has_reported =
+                [ErrorCode::None, ErrorCode::UnsupportedVersion].contains(&outcome);
+        }
+        self.pause(RaftRequestLane::UpdateVoter, self.settings.fetch_timeout);
     }
 
     fn append_voters(&mut self, voters: &[RaftVoterEntry]) {
@@ -165,12 +231,33 @@ impl RaftReplica {
                 "Request timed out waiting for leader to handle previous voter change request";
             return reject(ErrorCode::RequestTimedOut, message);
         }
-        if self.log().voter_set().kraft_version == 0 {
-            let message =
-                "Cluster doesn't support changing voters because the kraft.version feature is 0";
-            return reject(ErrorCode::UnsupportedVersion, message);
-        }
         Ok(())
+    }
+
+    pub(super) fn is_static(&self) -> bool {
+        self.log().voter_set().kraft_version == 0
+    }
+
+    /// The static voters as they have described themselves to this leader, if all support kraft.version 1.
+    fn reported_voters(&self) -> Result<Vec<RaftVoterEntry>, RaftVoterChangeError> {
+        let reported = |id: BrokerId| match id == self.key().id {
+            true => Some(self.own_entry()),
+            false => self.leader_state()?.reported.get(&id).cloned(),
+        };
+        let entry = |voter: &RaftVoterEntry| match reported(voter.key.id) {
+            Some(entry) if entry.kraft_versions.1 >= 1 && !entry.key.directory.is_zero() => {
+                Ok(entry)
+            }
+            _ => reject(
+                ErrorCode::InvalidUpdateVersion,
+                format!(
+                    "Invalid upgrade of kraft.version to 1 because the voter {} has not reported to this leader \
+                     that it supports it",
+                    voter.key.id
+                ),
+            ),
+        };
+        self.voters.iter().map(entry).collect()
     }
 
     fn check_entry(&self, entry: &RaftVoterEntry) -> Result<(), RaftVoterChangeError> {

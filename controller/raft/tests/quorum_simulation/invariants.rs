@@ -178,7 +178,7 @@ impl SimulatedRaftCluster {
             ApiKey::Vote => {
                 let request = vote::VoteRequest::decode(&mut body, call.version).unwrap();
                 let (vote, end) = (&request.topics[0].partitions[0], disk.end().end);
-                assert_eq!(vote.candidate_epoch, disk.state.epoch.0);
+                assert_eq!(vote.replica_epoch, disk.state.epoch.0);
                 assert_eq!(
                     (vote.last_offset, vote.last_offset_epoch),
                     (end.offset.0, end.epoch.0)
@@ -382,7 +382,7 @@ impl SimulatedRaftCluster {
                 voter.disk.state.voted.map(|it| it.id.0),
             );
             assert!(
-                vote.pre_vote || stored == (vote.candidate_epoch, Some(vote.candidate_id)),
+                vote.pre_vote || stored == (vote.replica_epoch, Some(vote.replica_id)),
                 "the vote is not stored"
             );
         }

@@ -278,6 +278,24 @@ fn truncated_voters_revert_and_the_next_change_waits_for_a_commit() {
 }
 
 #[test]
+fn a_static_quorum_becomes_dynamic_only_when_all_voters_have_reported() {
+    let (mut cluster, leader, others) = quorum(Static, 3, 3);
+    let change = RaftVoterChange::MakeDynamic;
+    cluster.run_until(|it| it.refusal(leader, &change).is_none());
+    cluster.crash(leader);
+    let next = cluster.await_leader_among(&others);
+    cluster.run_for(5000);
+    assert_eq!(
+        cluster.refusal(next, &change),
+        Some(ErrorCode::InvalidUpdateVersion)
+    );
+    cluster.start(leader);
+    cluster.run_until(|it| it.refusal(next, &change).is_none());
+    let voters = cluster.replica(next).voters_after(&change).unwrap();
+    assert!((0..3).all(|node| voters.contains(&cluster.nodes[node].entry())));
+}
+
+#[test]
 fn a_leader_removes_itself() {
     let (mut cluster, leader, others) = quorum(Dynamic, 3, 3);
     cluster.isolate(&[others[0]]);

@@ -37,7 +37,11 @@ fn invalid_registrations_are_refused() {
         ),
         (|it| it.features.clear(), ErrorCode::UnsupportedVersion),
         (
-            |it| it.features[1].max_supported_version = 20,
+            |it| {
+                it.features
+                    .iter_mut()
+                    .for_each(|it| it.max_supported_version = 20)
+            },
             ErrorCode::UnsupportedVersion,
         ),
     ];

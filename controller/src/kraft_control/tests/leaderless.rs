@@ -54,7 +54,7 @@ impl TestController {
         self.beat(id, |it| it.chiplog_log_ends = vec![end]);
     }
 
-    fn fence_all(&mut self, ids: &[i32]) {
+    pub(super) fn fence_all(&mut self, ids: &[i32]) {
         for id in ids {
             self.beat(*id, |it| it.want_fence = true);
         }
@@ -64,7 +64,7 @@ impl TestController {
         raw_ids(&self.partition(0).eligible_leaders)
     }
 
-    fn wait(&self) -> Option<Wait> {
+    pub(super) fn wait(&self) -> Option<Wait> {
         waiting(&self.image, &self.sessions)
             .map(|(_, wait)| wait)
             .next()

@@ -13,11 +13,17 @@ const PARTITIONS: [&[i32]; 4] = [&[0, 1, 2], &[1, 2, 3], &[2, 0, 3], &[3, 1, 0]]
 
 #[test]
 fn leaders_and_isrs_stay_valid() {
-    for seed in 0..60 {
+    for seed in 0..100 {
         // Shown if the test fails.
         println!("seed {seed}");
         let mut random = Rng::scrambled(seed);
-        let mut controller = TestController::new([7, 14, 21][seed as usize % 3], &PARTITIONS);
+        let mut controller =
+            TestController::new([7, 14, 21, 23, 30][seed as usize % 5], &PARTITIONS);
+        let may_have_elr = controller.context().level() >= 23;
+        if may_have_elr {
+            controller.set_minimum(2);
+            controller.set_elr(1);
+        }
         let allows_unclean = seed % 2 == 1;
         if allows_unclean {
             controller.allow_unclean_elections();
@@ -27,7 +33,10 @@ fn leaders_and_isrs_stay_valid() {
             // Without failures in the first half, no unavailable replica is left over as a leader.
             let may_fail = step >= 150;
             controller.fails_after = (may_fail && random.one_in(3)).then(|| random.below(5));
-            act(&mut controller, &mut random, step + 2);
+            match may_have_elr && random.one_in(40) {
+                true => controller.set_elr(random.one_of(&[0, 1, 1])),
+                false => act(&mut controller, &mut random, step + 2),
+            }
             for (index, before) in (0..).zip(&before) {
                 check_change(
                     &controller,
@@ -96,7 +105,14 @@ fn check_change(
         lists.iter().all(|it| are_replicas(it)),
         "all lists have distinct replicas",
     );
-    holds(!now.isr.is_empty(), "the ISR is not empty");
+    holds(
+        !now.isr.is_empty() || (controller.context().level() >= 23 && now.last_isr().len() == 1),
+        "the ISR is not empty, or the last leader is known",
+    );
+    holds(
+        are_replicas(&now.elr) && now.elr.iter().all(|id| !now.isr.contains(id)),
+        "eligible replicas are outside the ISR",
+    );
     let is_unfenced = |id: &BrokerId| controller.image.broker(*id).is_some_and(|it| !it.fenced);
     holds(
         now.isr.len() == 1 || now.isr.iter().all(is_unfenced),
@@ -111,7 +127,10 @@ fn check_change(
         let was_in_sync =
             before.isr.contains(&leader) || (before.is_reassigning() && !now.is_reassigning());
         let is_unclean = allows_unclean && now.recovery == LeaderRecoveryState::Recovering;
-        holds(was_in_sync || is_unclean, "the election is clean");
+        holds(
+            was_in_sync || before.is_candidate(leader) || is_unclean,
+            "the election is clean",
+        );
     }
     let keeps_replicas = before.replicas.iter().all(|id| now.replicas.contains(id));
     let epochs_added = i32::from(now.leader != before.leader || !keeps_replicas);
@@ -150,6 +169,10 @@ fn restart_all(controller: &mut TestController) {
             );
         }
     }
+    // Replicas outside the ISR are elected with a heartbeat.
+    controller.beat(0, |_| {});
     check_availability(controller);
-    assert!((0..4).all(|index| controller.partition(index).leader.is_some()));
+    for now in (0..4).map(|index| controller.partition(index)) {
+        assert!(now.leader.is_some(), "{now:?}");
+    }
 }

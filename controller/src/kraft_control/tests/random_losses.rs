@@ -19,10 +19,14 @@ struct ModelLogs {
 #[test]
 fn no_committed_record_is_lost() {
     let mut comparisons = 0;
-    for seed in 0..100 {
+    for seed in 0..200 {
         let mut random = Rng::scrambled(seed);
         let min_insync = 2 + seed as usize % 2;
-        let mut controller = TestController::with_min_insync(21, min_insync as i32);
+        let mut controller =
+            TestController::with_min_insync([21, 30][seed as usize / 2 % 2], min_insync as i32);
+        if controller.context().level() == 30 {
+            controller.set_elr(1);
+        }
         let mut model = ModelLogs {
             logs: Default::default(),
             committed: Vec::new(),
@@ -62,6 +66,12 @@ impl ModelLogs {
                 self.logs[id].truncate(kept);
                 self.damaged.insert(id);
                 controller.restart(id as i32, |_| {});
+            }
+            (3, _) if controller.context().level() == 30 && random.one_in(3) => {
+                match random.below(3_u32) {
+                    0 => controller.set_minimum(self.min_insync),
+                    _ => controller.set_elr(random.one_of(&[0, 1, 1])),
+                }
             }
             (3, _) => controller.fail_over(),
             (4, Some(leader)) => self.logs[leader].push(now.leader_epoch.0),

@@ -6,21 +6,21 @@ use std::time::{Duration, Instant};
 
 use controller::config_source::BrokerConfigSources;
 use controller::image::{
-    LeaderRecoveryState, METADATA_VERSION, TransactionalMetadataImageReplayer,
+    ELR_VERSION, LeaderRecoveryState, METADATA_VERSION, TransactionalMetadataImageReplayer,
 };
 use controller::kraft_control::alter_partition::alter_partitions;
 use controller::kraft_control::{
     self, KraftBrokerSessions, KraftDecisionContext, activation, heartbeat, leaderless, leadership,
     registration,
 };
-use controller::record::NoOpRecord;
+use controller::record::{FeatureLevelRecord, NoOpRecord};
 use controller::replica_directories::AssignedDirectory;
 use controller::topics::CommitOrValidate;
 use controller::topics::create::{NewTopic, NewTopicDefaults, create};
 use controller::topics::delete::{TopicToDelete, delete};
 use controller::zk_control::{LeaderIsrProposal, TopicNameOrId};
 use controller::{
-    ApiError, MetadataImage, MetadataRecord, MetadataRecordsAndResponse, reassignments,
+    ApiError, MetadataImage, MetadataRecord, MetadataRecordsAndResponse, elr, reassignments,
     record_codec,
 };
 use protocol::error::ErrorCode;
@@ -48,6 +48,10 @@ pub enum KraftRequest {
     FenceExpired,
     ElectPreferred,
     DropOutdatedEligible,
+    /// Sets `eligible.leader.replicas.version`.
+    SetElr(i16),
+    /// Writes the cluster's `min.insync.replicas`, which clears Kafka's lists.
+    SetMinimumAgain,
     NoOp,
     CreateTopic,
     DeleteTopic,
@@ -207,7 +211,7 @@ impl KraftCluster {
         let replayer = self.process(node).metadata.replayer.clone();
         let mut records = match replayer.in_transaction() {
             true => vec![activation::abort_transaction()],
-            false => activation::first_records(replayer.image(), &[]),
+            false => activation::first_records(replayer.image(), &self.bootstrap()),
         };
         self.seen.extend(
             replayer
@@ -222,6 +226,15 @@ impl KraftCluster {
         if !records.is_empty() {
             self.append(node, &records, None);
         }
+    }
+
+    fn bootstrap(&self) -> Vec<MetadataRecord> {
+        let levels = [
+            level_record(METADATA_VERSION, 30),
+            level_record(ELR_VERSION, 1),
+        ];
+        let levels = levels.into_iter().filter(|_| self.options.has_elr);
+        elr::with_first_minimum(levels.collect(), 1)
     }
 
     fn context<'a>(&self, node: usize, image: &'a MetadataImage) -> KraftDecisionContext<'a> {
@@ -246,7 +259,11 @@ impl KraftCluster {
         let changes = records
             .iter()
             .filter(|it| matches!(it, MetadataRecord::PartitionChange(_)));
-        let is_split = changes.count() > self.options.batch_records_max
+        // After a part of these records, an election waits for all replicas.
+        let clears = records
+            .iter()
+            .any(|it| matches!(it, MetadataRecord::ClearElr(_)));
+        let is_split = (changes.count() > self.options.batch_records_max && !clears)
             || matches!(records[0], MetadataRecord::BeginTransaction(_));
         let records_max = if is_split {
             self.options.batch_records_max
@@ -335,6 +352,15 @@ impl KraftCluster {
             }
             KraftRequest::ElectPreferred => done(leadership::elect_preferred_leaders(image)),
             KraftRequest::DropOutdatedEligible => done(leaderless::drop_outdated_eligible(image)),
+            KraftRequest::SetElr(level) => {
+                let records = vec![level_record(ELR_VERSION, *level)];
+                done(elr::with_feature_change(image, records, 1))
+            }
+            KraftRequest::SetMinimumAgain => {
+                let mut records = elr::safety_records(&MetadataImage::new(""), 1);
+                records.extend(elr::after_settings(image, &records));
+                done(records)
+            }
             KraftRequest::NoOp => done(vec![MetadataRecord::NoOp(NoOpRecord {})]),
             KraftRequest::CreateTopic => done(self.create_topic(image)?),
             KraftRequest::DeleteTopic => {
@@ -377,6 +403,14 @@ impl KraftCluster {
         let draw = &mut || self.quorum.rng.bits();
         Ok(create(image, &defaults, &[topic], CommitOrValidate::Commit, draw)?.records)
     }
+}
+
+fn level_record(name: &'static str, feature_level: i16) -> MetadataRecord {
+    let name = name.into();
+    MetadataRecord::FeatureLevel(FeatureLevelRecord {
+        name,
+        feature_level,
+    })
 }
 
 fn with_response<T>(

@@ -45,6 +45,8 @@ pub enum KraftCoverage {
     EligibleElected,
     /// The controller waited for the ends of the logs.
     LogsCompared,
+    /// A partition had an empty ISR.
+    EmptyIsr,
     ReplicaMoved,
     TopicReplaced,
     /// A replica that could have been elected was replaced by a backup.
@@ -55,7 +57,8 @@ pub enum KraftCoverage {
 
 impl KraftCoverage {
     /// What the random schedules of the standard check must reach.
-    pub const EXPECTED: [Self; 16] = [
+    pub const EXPECTED: [Self; 17] = [
+        Self::EmptyIsr,
         Self::CandidateRestored,
         Self::ResumedWithoutReplica,
         Self::Acknowledged,
@@ -86,6 +89,8 @@ pub struct KraftClusterOptions {
     pub min_insync_replicas: usize,
     /// Takes the place of the server's limit, so that few partitions fill several batches.
     pub batch_records_max: usize,
+    /// Whether the cluster begins with `eligible.leader.replicas.version` 1, which an operator may then change.
+    pub has_elr: bool,
 }
 
 pub struct KraftProcess {

@@ -17,7 +17,7 @@ const ROUNDS: usize = 60;
 /// Plays one seed: faults, and then a time without any, in which the cluster must recover.
 pub fn play(seed: u64, printing: StepPrinting) -> KraftCluster {
     let mut rng = Rng::scrambled(!seed);
-    let mut cluster = KraftCluster::new(seed, random_options(&mut rng));
+    let mut cluster = KraftCluster::new(seed, random_options(&mut rng, seed));
     cluster.quorum.is_traced = printing == StepPrinting::PrintSteps;
     cluster
         .quorum
@@ -60,7 +60,7 @@ pub fn play(seed: u64, printing: StepPrinting) -> KraftCluster {
     cluster
 }
 
-fn random_options(rng: &mut Rng) -> KraftClusterOptions {
+fn random_options(rng: &mut Rng, seed: u64) -> KraftClusterOptions {
     use SimulatedQuorumKind::{Dynamic, Grown, Static};
     let (kind, voters, controllers, brokers) = match rng.below(8_usize) {
         0 => (Static, 3, 3, 3..6),
@@ -76,6 +76,7 @@ fn random_options(rng: &mut Rng) -> KraftClusterOptions {
         brokers,
         min_insync_replicas: rng.one_of(&[1, 2, 2, 2, 3]),
         batch_records_max: rng.one_of(&[1, 100]),
+        has_elr: seed % 2 == 1,
     }
 }
 
@@ -165,7 +166,13 @@ impl KraftCluster {
                 self.operate(KraftRequest::DeleteTopic);
                 self.operate(KraftRequest::CreateTopic);
             }
+            7 if self.options.has_elr => {
+                self.operate(KraftRequest::SetElr(rng.one_of(&[0, 1, 1])));
+            }
             7 => self.operate(KraftRequest::NoOp),
+            8 if self.options.has_elr && rng.one_in(2) => {
+                self.operate(KraftRequest::SetMinimumAgain)
+            }
             8 => self.operate(KraftRequest::DropOutdatedEligible),
             9 | 10 => self.move_to_directory(node, index, rng.below(2)),
             11..15 => {

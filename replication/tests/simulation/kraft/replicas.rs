@@ -114,7 +114,9 @@ fn state_of(partition: &PartitionImage) -> PartitionState {
         partition_epoch: partition.partition_epoch,
         assigned: partition.replicas.clone(),
         isr: partition.isr.clone(),
-        complete: partition.eligible_leaders.clone(),
+        complete: (partition.replicas.iter().copied())
+            .filter(|id| partition.is_candidate(*id) && !partition.isr.contains(id))
+            .collect(),
     }
 }
 
@@ -166,6 +168,8 @@ impl KraftCluster {
                 {
                     self.seen.insert(KraftCoverage::EligibleElected);
                 }
+                self.seen
+                    .extend(state.isr.is_empty().then_some(KraftCoverage::EmptyIsr));
                 if state.awaits_log_ends() && !state.unclean.is_empty() {
                     self.seen.insert(KraftCoverage::LogsCompared);
                 }

@@ -23,6 +23,7 @@ fn formatted_cluster() -> KraftCluster {
         brokers: 3..7,
         min_insync_replicas: 2,
         batch_records_max: 1,
+        has_elr: false,
     };
     KraftCluster::new(1, options)
 }

@@ -36,6 +36,8 @@ pub(super) const KEYS: &[ConfigKey] = &[
         "The controllers of a static KRaft quorum, as id@host:port. A standalone node may name itself alone."),
     row("controller.quorum.bootstrap.servers", List, Some(""), NonEmptyList, READ_ONLY,
         "KRaft mode: controllers that are asked for the leader of the quorum, as host:port. A dynamic quorum needs no list of voters."),
+    row("controller.quorum.auto.join.enable", Boolean, Some("false"), Any, READ_ONLY,
+        "Whether a controller that is no voter of a dynamic quorum adds itself, in place of a voter with its id and another directory."),
     row("controller.quorum.append.linger.ms", Int, Some("25"), Any, READ_ONLY,
         "Accepted without effect. How long the KRaft leader waits for more records before it writes to disk."),
     row("controller.quorum.election.backoff.max.ms", Int, Some("1000"), Any, READ_ONLY,

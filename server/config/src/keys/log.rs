@@ -6,12 +6,14 @@ use protocol::config_key::ConfigValidator::{
     Any, AtLeast, Between, BetweenOr, ListOf, MetadataVersion, OneOf,
 };
 
-use super::{CLUSTER_WIDE, READ_ONLY, row};
+use super::{CLUSTER_WIDE, PER_BROKER, READ_ONLY, row};
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = &[
     row("log.dirs", Text, None, Any, READ_ONLY,
         "The data directories, separated by commas; log.dir if not set."),
+    row("cordoned.log.dirs", List, Some(""), Any, PER_BROKER,
+        "The entries of log.dirs that get no new logs, or * for all. Can be changed at run time from metadata.version 4.3-IV0."),
     row("log.dir", Text, Some("/tmp/kafka-logs"), Any, READ_ONLY,
         "The data directory, where log.dirs is not set."),
     row("log.segment.bytes", Int, Some("1073741824"), AtLeast(14), CLUSTER_WIDE,

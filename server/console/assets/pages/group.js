@@ -44,7 +44,11 @@ export function groupPage({ canWrite }, name, tab) {
         note: group.protocolType && `protocol: ${group.protocolType}`,
       },
       { label: "Topics", value: count(group.topicCount) },
-      { label: "Assignor", value: group.assignor || UNKNOWN },
+      {
+        label: "Assignor",
+        value: group.assignor || UNKNOWN,
+        note: group.type && `group type: ${group.type}`,
+      },
       {
         label: "Coordinator",
         value: `Broker ${group.coordinator}`,

@@ -208,6 +208,7 @@ pub(super) fn produce(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value
                 index,
                 records: Some(Records::Bytes(batch.finish().into())),
             }],
+            ..Default::default()
         }],
     };
     let response = call.cluster.send_change(leader, &request)?;

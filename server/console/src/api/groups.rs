@@ -14,7 +14,7 @@ use crate::response::long_as_text;
 const TOPICS_IN_ROW_MAX: usize = 5;
 const TOPICS_OF_GROUP_MAX: usize = 500;
 const PARTITIONS_OF_MEMBER_MAX: usize = 200;
-/// With the two of the newer protocol, whose groups a Kafka broker may coordinate.
+/// The last two are those of groups of the type `consumer`.
 const GROUP_STATES: [&str; 7] = [
     "Stable",
     "Empty",
@@ -66,7 +66,11 @@ pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Valu
             "lagWithoutCommit": long_as_text(lag.without_commit),
         })
     });
-    let details = json!({ "assignor": group.assignor, "lagByTopic": topics.collect::<Value>() });
+    let details = json!({
+        "type": group.group_type,
+        "assignor": group.assignor,
+        "lagByTopic": topics.collect::<Value>(),
+    });
     Ok(merged(summary_json(&summary, summary.lag()), details))
 }
 

@@ -3,23 +3,23 @@
 //! A broker lists the groups that it coordinates. FindCoordinator is not used: it would create
 //! `__consumer_offsets`, and reading must change nothing.
 
-use std::borrow::Cow;
+mod describe;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use client::{
     ClientIsolationLevel, ClientResult, GroupMemberDescription, MultiGroupOffsetFetchRequest,
-    ToolClientError, assigned_partitions_of,
+    ToolClientError,
 };
-use protocol::error::ErrorCode;
-use protocol::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
-use protocol::messages::list_groups::ListGroupsRequest;
+use protocol::messages::list_groups::{ListGroupsRequest, ListedGroup};
 use protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseGroup,
 };
 use server::logging::text::Quoted;
 
+use self::describe::GroupDescription;
 use super::lag::{Lag, LogOffsets};
 use super::metadata::WebConsoleClusterMetadata;
 use super::offsets::{EARLIEST, LATEST};
@@ -31,14 +31,14 @@ const GROUPS_IN_REQUEST_MAX: usize = 200;
 const LOADED_BYTES_MAX: usize = 64 << 20;
 /// What a partition, a topic, a member or a group counts beside its texts.
 const ITEM_BYTES: usize = 48;
-/// The assigned partitions of one group, which then cannot displace all others.
-const ASSIGNED_OF_GROUP_MAX: usize = 100_000;
 
 /// A group with all that its coordinator knows.
 pub struct WebConsoleGroupDetails {
     pub name: String,
     pub state: String,
     pub protocol_type: String,
+    /// `classic`, `consumer`, `share` or `streams`; empty if the coordinator is older than Kafka 3.8.
+    pub group_type: String,
     pub assignor: String,
     pub coordinator: i32,
     pub members: Vec<GroupMemberDescription>,
@@ -118,16 +118,18 @@ impl WebConsoleClusterAccessContext<'_> {
             if let Err(error) = ToolClientError::check(listed.error_code, None) {
                 self.warn_about_broker(broker, "all its groups", &error);
             }
-            let names = listed.groups.into_iter().map(|group| group.group_id);
-            let names = names.filter(|name| only_named.is_none_or(|only| only == name));
+            let mut listed = listed.groups;
+            listed.retain(|group| only_named.is_none_or(|only| only == group.group_id));
             let mut groups = Vec::new();
-            for names in names.collect::<Vec<_>>().chunks(GROUPS_IN_REQUEST_MAX) {
+            for listed in listed.chunks(GROUPS_IN_REQUEST_MAX) {
                 if !has_room() {
                     break;
                 }
-                let described = self.describe_groups(broker, names)?.into_iter();
-                for (group, committed) in described.take_while(|_| has_room()) {
-                    let group = self.details_of(group, broker, committed, metadata);
+                let described = self.describe_groups(broker, listed)?;
+                let mut committed = self.commits_of(broker, &described)?;
+                for (listed, description) in described.into_iter().take_while(|_| has_room()) {
+                    let mut group = self.details_of(listed, description, broker, metadata);
+                    group.committed = committed.remove(&group.name).unwrap_or_default();
                     loaded_bytes.fetch_add(group.memory_bytes(), Ordering::Relaxed);
                     groups.push(group);
                 }
@@ -144,31 +146,16 @@ impl WebConsoleClusterAccessContext<'_> {
         all
     }
 
-    /// Each group with its committed offsets.
-    fn describe_groups(
+    /// The committed offsets by group.
+    fn commits_of(
         &self,
         broker: i32,
-        names: &[Cow<'_, str>],
-    ) -> ClientResult<Vec<(DescribedGroup<'static>, WebConsolePartitionMap<i64>)>> {
-        let is_usable = |code: i16| match ToolClientError::check(code, None) {
-            Ok(()) => true,
-            // A user who may describe the cluster is given the names of all groups.
-            Err(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => false,
-            Err(error) => {
-                self.warn_about_broker(broker, "all its groups", &error);
-                false
-            }
-        };
-        let request = DescribeGroupsRequest {
-            groups: names.to_vec(),
-            include_authorized_operations: false,
-        };
-        let mut groups = self.send(broker, &request)?.groups;
-        groups.retain(|group| is_usable(group.error_code));
+        groups: &[(&ListedGroup<'_>, GroupDescription)],
+    ) -> ClientResult<BTreeMap<String, WebConsolePartitionMap<i64>>> {
         if groups.is_empty() {
-            return Ok(Vec::new());
+            return Ok(BTreeMap::new());
         }
-        let of_all_topics = groups.iter().map(|group| OffsetFetchRequestGroup {
+        let of_all_topics = groups.iter().map(|(group, _)| OffsetFetchRequestGroup {
             group_id: group.group_id.as_ref().into(),
             topics: None,
             ..Default::default()
@@ -178,56 +165,8 @@ impl WebConsoleClusterAccessContext<'_> {
             ..Default::default()
         });
         let fetched = self.send(broker, &request)?.groups.into_iter();
-        let fetched = fetched.filter(|group| is_usable(group.error_code));
-        let mut committed: BTreeMap<_, _> = fetched.map(committed_offsets).collect();
-        let details = groups.into_iter().map(|group| {
-            let committed = committed.remove(&*group.group_id).unwrap_or_default();
-            (group, committed)
-        });
-        Ok(details.collect())
-    }
-
-    /// Keeps the assigned partitions of the topics that the user may describe.
-    fn details_of(
-        &self,
-        group: DescribedGroup<'_>,
-        coordinator: i32,
-        committed: WebConsolePartitionMap<i64>,
-        metadata: &WebConsoleClusterMetadata,
-    ) -> WebConsoleGroupDetails {
-        // The assignments of other protocols, such as Kafka Connect's, have another format.
-        let is_of_consumers = group.protocol_type == "consumer";
-        let is_shown = |topic: &str| is_of_consumers && metadata.topics.contains_key(topic);
-        let (mut members, mut left, mut is_cut) = (Vec::new(), ASSIGNED_OF_GROUP_MAX, false);
-        for member in &group.members {
-            let mut assigned = assigned_partitions_of(&member.member_assignment, is_shown);
-            let assignment: Vec<_> = assigned.by_ref().take(left).collect();
-            left -= assignment.len();
-            is_cut |= assigned.next().is_some();
-            members.push(GroupMemberDescription {
-                id: member.member_id.to_string(),
-                instance_id: member.group_instance_id.as_deref().map(str::to_owned),
-                client_id: member.client_id.to_string(),
-                host: member.client_host.to_string(),
-                assignment,
-            });
-        }
-        if is_cut {
-            self.warn(format!(
-                "The group {} has more than {ASSIGNED_OF_GROUP_MAX} assigned partitions. The others \
-                 are left out.",
-                Quoted(&group.group_id)
-            ));
-        }
-        WebConsoleGroupDetails {
-            name: group.group_id.into_owned(),
-            state: group.group_state.into_owned(),
-            protocol_type: group.protocol_type.into_owned(),
-            assignor: group.protocol_data.into_owned(),
-            coordinator,
-            members,
-            committed,
-        }
+        let fetched = fetched.filter(|group| self.is_usable(broker, group.error_code));
+        Ok(fetched.map(committed_offsets).collect())
     }
 
     /// They are looked up after the committed offsets, which therefore are not beyond them.

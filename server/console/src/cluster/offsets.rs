@@ -51,6 +51,7 @@ impl WebConsoleClusterAccessContext<'_> {
                 replica_id: -1,
                 isolation_level: isolation as i8,
                 topics: topics.collect(),
+                ..Default::default()
             };
             self.send(leader, &request)
         });

@@ -19,7 +19,7 @@ use crate::state_machine::CoordinatorRequestId;
 use crate::time::{CoordinatorPastEventTime, CoordinatorTime};
 
 /// The protocol type of consumers.
-const CONSUMER: &str = "consumer";
+pub const CONSUMER: &str = "consumer";
 
 /// How long a group waits for its members to join.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

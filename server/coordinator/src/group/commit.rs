@@ -1,25 +1,20 @@
 //! OffsetCommit and TxnOffsetCommit: a group's offsets are appended to the log. They take effect
 //! once they are there, or once their transaction has committed.
 
-use std::borrow::Cow;
 use std::rc::Rc;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
 use protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitResponse,
-    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
-use protocol::messages::txn_offset_commit::{
-    TxnOffsetCommitRequestPartition, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
-    TxnOffsetCommitResponseTopic,
-};
+use protocol::messages::txn_offset_commit::TxnOffsetCommitRequestPartition;
 
 use super::classic_group::ClassicGroup;
-use super::context::GroupEventContext;
+use super::commit_response::{respond, response_topics};
 use super::heartbeat_and_leave::renew;
 use super::join::validate_generation;
-use super::large_commit::{OffsetCommitPartitionCursor, batch_bytes};
+use super::large_commit::OffsetCommitPartitionCursor;
 use super::offsets::CommittedOffset;
 use super::pending_write::{
     LargeOffsetCommitAcceptance, OffsetCommitWrite, PartitionToCommit, PendingGroupWrite,
@@ -37,12 +32,15 @@ use crate::time::{CoordinatorPastEventTime, CoordinatorTime};
 /// Value of fields that the client left to the broker: retention time and commit time.
 pub(super) const NOT_SET: i64 = -1;
 
+/// The first version of OffsetCommit that knows consumer groups.
+const MEMBER_EPOCH_SINCE: i16 = 9;
+
 /// The sender of a commit.
-struct OffsetCommitterIdentity<'a> {
-    member: &'a str,
-    instance: Option<&'a str>,
-    generation: i32,
-    producer: Option<ProducerIdAndEpoch>,
+pub(super) struct OffsetCommitterIdentity<'a> {
+    pub member: &'a str,
+    pub instance: Option<&'a str>,
+    pub generation: i32,
+    pub producer: Option<ProducerIdAndEpoch>,
 }
 
 impl<'a> OffsetCommitterIdentity<'a> {
@@ -65,12 +63,42 @@ impl GroupCoordinator {
         commit: OffsetCommitWithSizeLimit,
         out: &mut GroupActions,
     ) {
+        if let Err(error) = self.check_version(&commit) {
+            let mut topics = topics_of(&commit.request, &mut Default::default(), usize::MAX, now);
+            fail(&mut topics, error);
+            let response = OffsetCommitResponse {
+                topics: response_topics(topics),
+                ..Default::default()
+            };
+            return self
+                .with_context(now, out)
+                .1
+                .respond(token, GroupCoordinatorResponse::Commit(response));
+        }
         let topics = commit.request.topics.iter();
         let partitions: usize = topics.map(|topic| topic.partitions.len()).sum();
         if partitions > self.settings.steps_max {
             return self.begin_large_commit(now, token, commit, out);
         }
         self.commit_whole(now, token, &commit.request, out);
+    }
+
+    /// The errors that depend on the version of the request.
+    fn check_version(&self, commit: &OffsetCommitWithSizeLimit) -> Result<(), ErrorCode> {
+        let (request, knows_epochs) = (&commit.request, commit.version >= MEMBER_EPOCH_SINCE);
+        let is_unknown = || {
+            request.generation_id_or_member_epoch >= 0
+                && !self.groups.contains_key(&*request.group_id)
+        };
+        match self.consumer_groups.get(&*request.group_id) {
+            Some(group) if !knows_epochs && group.has_new_member(&request.member_id) => {
+                Err(ErrorCode::UnsupportedVersion)
+            }
+            None if knows_epochs && is_unknown() && self.cluster.is_kafka_4() => {
+                Err(ErrorCode::GroupIdNotFound)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Commits a whole request in one batch.
@@ -141,10 +169,15 @@ impl GroupCoordinator {
                 let each = topic.partitions.iter();
                 each.map(|one| (&*topic.name, one.committed_metadata.as_deref()))
             });
-            let metadata_max = self.settings.offset_metadata_max;
-            batch_bytes(&request.group_id, partitions, false, metadata_max) > max
+            self.batch_bytes(&request.group_id, partitions, false) > max
         });
-        let decision = match self.allows(&request.group_id, &committer) {
+        let partitions = request.topics.iter().flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|it| (&*topic.name, it.partition_index))
+        });
+        let decision = match self.allows(&request.group_id, &committer, partitions) {
             Err(error) => LargeOffsetCommitAcceptance::Rejected(error),
             Ok(()) if is_too_large => LargeOffsetCommitAcceptance::TooLarge,
             Ok(()) => LargeOffsetCommitAcceptance::Accepted,
@@ -158,6 +191,7 @@ impl GroupCoordinator {
                 metadata: partition.committed_metadata.as_deref().unwrap_or("").into(),
                 commit_timestamp: now.stamp(),
                 expire_timestamp: None,
+                topic_id: None,
             },
         };
         let topics = request.topics.iter().map(|topic| TopicToCommit {
@@ -183,7 +217,10 @@ impl GroupCoordinator {
     ) {
         let id = commit.group.clone();
         let rejected = match decision {
-            LargeOffsetCommitAcceptance::Accepted => self.allows(&id, committer),
+            LargeOffsetCommitAcceptance::Accepted => {
+                let partitions = accepted(&commit).map(|(topic, it)| (topic, it.index));
+                self.allows(&id, committer, partitions)
+            }
             LargeOffsetCommitAcceptance::Rejected(error) => Err(error),
             LargeOffsetCommitAcceptance::TooLarge => Ok(()),
         };
@@ -200,8 +237,18 @@ impl GroupCoordinator {
         let metadata_max = context.settings.offset_metadata_max;
         let mut records = Vec::new();
         let write = context.writes.next_id();
+        let has_ids = context.cluster.is_kafka_4();
         for topic in &mut commit.topics {
+            let topic_id = has_ids.then(|| {
+                let known = context
+                    .cluster
+                    .topic(&topic.name)
+                    .filter(|_| commit.producer.is_none());
+                known.map(|it| it.id).unwrap_or_default()
+            });
             for partition in &mut topic.partitions {
+                partition.offset.topic_id =
+                    topic_id.filter(|_| partition.offset.expire_timestamp.is_none());
                 let (index, offset) = (partition.index, &partition.offset);
                 if is_longer(&offset.metadata, metadata_max) {
                     partition.error = ErrorCode::OffsetMetadataTooLarge;
@@ -233,10 +280,28 @@ impl GroupCoordinator {
 
     /// Whether the sender of a request may commit now.
     pub(super) fn may_commit(&self, request: &OffsetCommitRequest<'_>) -> Result<(), ErrorCode> {
-        self.allows(&request.group_id, &OffsetCommitterIdentity::of(request))
+        let partitions = request.topics.iter().flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|it| (&*topic.name, it.partition_index))
+        });
+        self.allows(
+            &request.group_id,
+            &OffsetCommitterIdentity::of(request),
+            partitions,
+        )
     }
 
-    fn allows(&self, id: &str, committer: &OffsetCommitterIdentity<'_>) -> Result<(), ErrorCode> {
+    fn allows<'a>(
+        &self,
+        id: &str,
+        committer: &OffsetCommitterIdentity<'_>,
+        partitions: impl Iterator<Item = (&'a str, i32)>,
+    ) -> Result<(), ErrorCode> {
+        if let Some(group) = self.consumer_groups.get(id) {
+            return group.may_commit(committer, partitions, &*self.cluster);
+        }
         match self.groups.get(id) {
             // Consumers without group management commit without an existing group.
             None if committer.producer.is_none() && committer.generation >= 0 => {
@@ -339,6 +404,7 @@ fn committed(
                 said => CoordinatorPastEventTime::recorded(TimestampMs(said)),
             },
             expire_timestamp,
+            topic_id: None,
         },
     }
 }
@@ -350,59 +416,6 @@ pub(super) fn fail(topics: &mut [TopicToCommit], error: ErrorCode) {
             partition.error = error;
         }
     }
-}
-
-fn respond(commit: OffsetCommitWrite, context: &mut GroupEventContext<'_>) {
-    let token = commit.token;
-    if commit.producer.is_some() {
-        return respond_in_transaction(commit, context);
-    }
-    let topics = response_topics(commit.topics);
-    let topics = match commit.part {
-        WholeOrPartialOffsetCommit::Whole => topics,
-        WholeOrPartialOffsetCommit::Portion { number, .. } => {
-            match context.large_commits.done((token, number), topics) {
-                Some(topics) => topics,
-                None => return,
-            }
-        }
-    };
-    let response = OffsetCommitResponse {
-        topics,
-        ..Default::default()
-    };
-    context.respond(token, GroupCoordinatorResponse::Commit(response));
-}
-
-/// The response for each partition.
-pub(super) fn response_topics(
-    topics: Vec<TopicToCommit>,
-) -> Vec<OffsetCommitResponseTopic<'static>> {
-    let partition = |partition: &PartitionToCommit| OffsetCommitResponsePartition {
-        partition_index: partition.index,
-        error_code: partition.error.code(),
-    };
-    let topic = |topic: TopicToCommit| OffsetCommitResponseTopic {
-        name: Cow::Owned(topic.name),
-        partitions: topic.partitions.iter().map(partition).collect(),
-    };
-    topics.into_iter().map(topic).collect()
-}
-
-fn respond_in_transaction(commit: OffsetCommitWrite, context: &mut GroupEventContext<'_>) {
-    let partition = |partition: &PartitionToCommit| TxnOffsetCommitResponsePartition {
-        partition_index: partition.index,
-        error_code: partition.error.code(),
-    };
-    let topic = |topic: TopicToCommit| TxnOffsetCommitResponseTopic {
-        name: Cow::Owned(topic.name),
-        partitions: topic.partitions.iter().map(partition).collect(),
-    };
-    let response = TxnOffsetCommitResponse {
-        topics: commit.topics.into_iter().map(topic).collect(),
-        ..Default::default()
-    };
-    context.respond(commit.token, GroupCoordinatorResponse::TxnCommit(response));
 }
 
 /// Whether a sender may commit offsets now: members only in their generation, others only if the

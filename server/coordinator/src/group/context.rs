@@ -10,6 +10,7 @@ use protocol::messages::join_group::JoinGroupResponse;
 use protocol::messages::sync_group::SyncGroupResponse;
 
 use super::classic_group::ClassicGroup;
+use super::consumer::{self, Cluster};
 use super::deadlines::{DeadlineQueue, GroupTimerDeadline};
 use super::large_commit::LargeOffsetCommits;
 use super::logged_events::{GroupRebalanceLogMessage, RebalanceEvent};
@@ -34,6 +35,8 @@ pub enum GroupTimerKey {
     Join(Rc<str>),
     /// End of a group's wait for SyncGroup requests.
     Sync(Rc<str>),
+    /// A deadline of a consumer group.
+    Consumer(Rc<str>, consumer::Timer),
     /// The next check for expired offsets.
     Retention,
     /// The next portion of a large commit.
@@ -72,6 +75,7 @@ impl InFlightGroupWrites {
 pub struct GroupEventContext<'a> {
     pub now: CoordinatorTime,
     pub settings: &'a GroupCoordinatorSettings,
+    pub cluster: &'a dyn Cluster,
     pub alarms: &'a mut DeadlineQueue<GroupTimerKey>,
     pub writes: &'a mut InFlightGroupWrites,
     /// The commits that are processed in portions.

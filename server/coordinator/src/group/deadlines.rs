@@ -16,6 +16,10 @@ pub struct GroupTimerDeadline {
 }
 
 impl GroupTimerDeadline {
+    pub fn is_set(&self) -> bool {
+        self.due.is_some()
+    }
+
     pub fn clear(&mut self) {
         self.due = None;
     }

@@ -15,6 +15,7 @@ use protocol::messages::offset_delete::{
 };
 
 use super::classic_group::ClassicGroup;
+use super::consumer::ConsumerGroup;
 use super::context::{GroupEventContext, GroupTimerKey, millis};
 use super::offsets::CommittedOffset;
 use super::pending_write::{
@@ -72,6 +73,11 @@ impl GroupCoordinator {
         request: &OffsetDeleteRequest<'static>,
         out: &mut GroupActions,
     ) {
+        let consumer_group = self.consumer_groups.get(&*request.group_id);
+        let topics = request.topics.iter();
+        let are_consumed: Vec<_> = topics
+            .map(|it| consumer_group.is_some_and(|group| group.subscribes(&it.name)))
+            .collect();
         let (groups, mut context) = self.with_context(now, out);
         let found = super::entry(groups, &request.group_id);
         let error = match &found {
@@ -91,11 +97,11 @@ impl GroupCoordinator {
             return context.respond(token, GroupCoordinatorResponse::DeleteOffsets(response));
         };
         let mut offsets = Vec::new();
-        for topic in &request.topics {
+        for (topic, is_consumed) in request.topics.iter().zip(are_consumed) {
             let is_subscribed = group
                 .subscribed()
                 .is_none_or(|it| it.contains(&*topic.name));
-            let in_use = group.state() != GroupState::Empty && is_subscribed;
+            let in_use = is_consumed || group.state() != GroupState::Empty && is_subscribed;
             let error = match in_use {
                 true => ErrorCode::GroupSubscribedToTopic,
                 false => ErrorCode::None,
@@ -133,7 +139,19 @@ impl GroupCoordinator {
         let (groups, mut context) = self.with_context(now, out);
         for (id, group) in groups.iter() {
             let known = topics.iter().flat_map(|topic| {
-                let partitions = group.offsets.of_topic(topic).into_iter();
+                // The topic may have been created again, and an offset committed for it.
+                let successor = context
+                    .cluster
+                    .topic(topic)
+                    .map(|it| it.id)
+                    .unwrap_or_default();
+                let partitions = group.offsets.of_topic(topic).into_iter().filter(move |it| {
+                    group
+                        .offsets
+                        .committed(topic, *it)
+                        .and_then(|it| it.is_of(successor))
+                        != Some(true)
+                });
                 partitions.map(move |partition| (topic.clone(), partition))
             });
             let offsets: Vec<_> = known.collect();
@@ -155,9 +173,13 @@ impl GroupCoordinator {
                 let interval_ms = millis(self.settings.offsets_retention_check_interval).max(1);
                 return self.check_retention_at(now.elapsed + interval_ms);
             };
+            let kinds = (
+                &self.groups[&id],
+                self.consumer_groups.get(&id).map(|it| &**it),
+            );
+            let scan = scan_offsets(kinds, (&topic, partition), left, (now, retention_ms));
             let (groups, mut context) = self.with_context(now, out);
             let group = groups.get_mut(&id).expect("just seen");
-            let scan = scan_offsets(group, (&topic, partition), left, (now, retention_ms));
             extend(&id, group, scan.doubtful, &mut context);
             let then = ActionAfterOffsetTombstoneWrite::Nothing;
             match scan.expired.is_empty() {
@@ -243,7 +265,17 @@ impl GroupCoordinator {
     }
 
     /// Removes an empty group, with a tombstone if the log has a record of it.
-    fn remove_if_idle(&mut self, now: CoordinatorTime, id: &Rc<str>, out: &mut GroupActions) {
+    pub(super) fn remove_if_idle(
+        &mut self,
+        now: CoordinatorTime,
+        id: &Rc<str>,
+        out: &mut GroupActions,
+    ) {
+        if self.groups.get(id).is_some_and(ClassicGroup::is_idle)
+            && self.expire_consumer_group(now, id, out)
+        {
+            return;
+        }
         let (groups, mut context) = self.with_context(now, out);
         let Some(group) = groups.get_mut(id).filter(|group| group.is_idle()) else {
             return;
@@ -368,7 +400,7 @@ struct OffsetExpiryScanResult {
 
 /// Checks up to `steps_max` offsets of a group for expiry, starting at a partition.
 fn scan_offsets(
-    group: &ClassicGroup,
+    (group, consumer_group): (&ClassicGroup, Option<&ConsumerGroup>),
     (topic, partition): (&str, i32),
     steps_max: usize,
     (now, retention_ms): (CoordinatorTime, i64),
@@ -381,7 +413,10 @@ fn scan_offsets(
         (Some(_), _) => return scan,
     };
     let is_stable = group.state() == GroupState::Stable;
-    let in_use = |topic: &str| is_stable && group.subscribed().is_some_and(|it| it.contains(topic));
+    let in_use = |topic: &str| {
+        consumer_group.is_some_and(|it| it.subscribes(topic))
+            || is_stable && group.subscribed().is_some_and(|it| it.contains(topic))
+    };
     for (topic, partition, committed) in group.offsets.all_from(topic, partition) {
         if scan.steps == steps_max {
             scan.next = Some((topic.to_owned(), partition));

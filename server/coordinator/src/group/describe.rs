@@ -7,11 +7,12 @@ use protocol::messages::describe_groups::{DescribedGroup, DescribedGroupMember};
 use protocol::messages::list_groups::ListedGroup;
 
 use super::GroupCoordinator;
-use super::request::ListGroupsFilter;
+use super::classic_group::CONSUMER;
+use super::request::{ListGroupsFilter, error_message};
 use super::state::GroupState;
 use crate::page::{GroupOrTxnListingPage, page_of};
 
-/// The type of all groups of this protocol (KIP-848).
+/// The type of the groups of the classic protocol.
 const CLASSIC: &str = "classic";
 /// Value for "the client did not request authorized operations".
 const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
@@ -28,6 +29,15 @@ impl GroupCoordinator {
         };
         let of_type = wanted(&filter.types, CLASSIC);
         page_of(&self.groups, after, |id, group| {
+            if let Some(state) = self.consumer_groups.get(id).map(|it| it.state().name()) {
+                let passes = wanted(&filter.types, CONSUMER) && wanted(&filter.states, state);
+                return passes.then(|| ListedGroup {
+                    group_id: Cow::Owned(id.to_owned()),
+                    protocol_type: Cow::Borrowed(CONSUMER),
+                    group_state: Cow::Borrowed(state),
+                    group_type: Cow::Borrowed(CONSUMER),
+                });
+            }
             let state = group.state();
             let passes =
                 of_type && state != GroupState::Dead && wanted(&filter.states, state.name());
@@ -41,7 +51,7 @@ impl GroupCoordinator {
     }
 
     /// Describes a group and its members. Protocol metadata and assignments are returned only for a
-    /// stable group.
+    /// stable group. Any other than a classic group is Dead, with a message and without an error code.
     pub(super) fn describe(&self, id: &str) -> DescribedGroup<'static> {
         let mut described = DescribedGroup {
             error_code: ErrorCode::None.code(),
@@ -50,7 +60,14 @@ impl GroupCoordinator {
             authorized_operations: OPERATIONS_NOT_ASKED,
             ..Default::default()
         };
-        let Some(group) = self.groups.get(id) else {
+        let is_other = self.consumer_groups.contains_key(id) || self.newer_groups.has(id);
+        let Some(group) = self.groups.get(id).filter(|_| !is_other) else {
+            let cause = if is_other {
+                "is not a classic group"
+            } else {
+                "not found"
+            };
+            described.error_message = Some(error_message(format!("Group {id} {cause}.")));
             return described;
         };
         let protocol = match group.state() {

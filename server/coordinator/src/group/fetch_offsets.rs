@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use protocol::error::ErrorCode;
+use protocol::ids::Uuid;
 use protocol::messages::offset_fetch::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
@@ -19,6 +20,15 @@ impl GroupCoordinator {
         &self,
         request: &SingleGroupOffsetFetchRequest,
     ) -> OffsetFetchResponseGroup<'static> {
+        let consumer_group = self.consumer_groups.get(&*request.group);
+        let (member, epoch) = (request.member.as_deref(), request.member_epoch);
+        if let Some(Err(error)) = consumer_group.map(|it| it.may_fetch(member, epoch)) {
+            return OffsetFetchResponseGroup {
+                group_id: Cow::Owned(request.group.clone()),
+                topics: Vec::new(),
+                error_code: error.code(),
+            };
+        }
         let group = self.groups.get(&*request.group);
         let group = group.filter(|group| group.state() != GroupState::Dead);
         let offsets = group.map(|group| &group.offsets);
@@ -26,11 +36,18 @@ impl GroupCoordinator {
             Some(topics) => {
                 let topics = topics.iter().filter(|it| !it.partition_indexes.is_empty());
                 let responses = topics.map(|topic| {
-                    let fetch =
-                        |index: &i32| one(offsets, &topic.name, *index, request.require_stable);
+                    let fetch = |index: &i32| {
+                        one(
+                            offsets,
+                            (&topic.name, topic.topic_id),
+                            *index,
+                            request.require_stable,
+                        )
+                    };
                     OffsetFetchResponseTopics {
                         name: topic.name.clone(),
                         partitions: topic.partition_indexes.iter().map(fetch).collect(),
+                        topic_id: topic.topic_id,
                     }
                 });
                 responses.collect()
@@ -55,18 +72,23 @@ fn all(
             topics.push(OffsetFetchResponseTopics {
                 name: Cow::Owned(topic.to_owned()),
                 partitions: Vec::new(),
+                ..Default::default()
             });
         }
         let last = topics.last_mut().expect("just pushed");
-        last.partitions
-            .push(one(offsets, topic, partition, require_stable));
+        last.partitions.push(one(
+            offsets,
+            (topic, Uuid::default()),
+            partition,
+            require_stable,
+        ));
     }
     topics
 }
 
 fn one(
     offsets: Option<&GroupOffsets>,
-    topic: &str,
+    (topic, topic_id): (&str, Uuid),
     partition: i32,
     require_stable: bool,
 ) -> OffsetFetchResponsePartitions<'static> {
@@ -78,6 +100,7 @@ fn one(
     };
     let stable = offsets.filter(|_| !unstable);
     let committed = stable.and_then(|offsets| offsets.committed(topic, partition));
+    let committed = committed.filter(|it| it.is_of(topic_id) != Some(false));
     let metadata = committed.map_or("", |committed: &CommittedOffset| &committed.metadata);
     OffsetFetchResponsePartitions {
         partition_index: partition,

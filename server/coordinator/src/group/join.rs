@@ -136,7 +136,7 @@ impl GroupCoordinator {
 }
 
 /// Takes the protocols out of a request, without duplicates.
-fn take_protocols(request: &mut JoinGroupRequest<'static>) -> Vec<(String, Vec<u8>)> {
+pub(super) fn take_protocols(request: &mut JoinGroupRequest<'static>) -> Vec<(String, Vec<u8>)> {
     let mut seen = HashSet::new();
     let protocols = std::mem::take(&mut request.protocols).into_iter();
     let owned = protocols.map(|it| (it.name.into_owned(), it.metadata.into_owned()));
@@ -284,7 +284,7 @@ pub fn validate_generation(
     }
 }
 
-fn new_member_id(join: &JoinGroupRequestWithClient) -> Rc<str> {
+pub(super) fn new_member_id(join: &JoinGroupRequestWithClient) -> Rc<str> {
     let prefix = join.request.group_instance_id.as_deref();
     let prefix = prefix.unwrap_or(&join.client_id);
     let end = prefix.floor_char_boundary(MEMBER_ID_PREFIX_BYTES_MAX);

@@ -17,13 +17,14 @@ use protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, OffsetCommitResponseTopic,
 };
 
-use super::commit::{NOT_SET, fail, is_longer, response_topics, topics_of};
+use super::commit::{NOT_SET, fail, is_longer, topics_of};
+use super::commit_response::response_topics;
 use super::context::GroupTimerKey;
 use super::deadlines::GroupTimerDeadline;
 use super::pending_write::{
     LargeOffsetCommitAcceptance, TopicToCommit, WholeOrPartialOffsetCommit,
 };
-use super::record::{BATCH_OVERHEAD_BYTES, offset_record_bytes};
+use super::record::{BATCH_OVERHEAD_BYTES, TOPIC_ID_BYTES, offset_record_bytes};
 use super::request::{GroupCoordinatorResponse, OffsetCommitWithSizeLimit};
 use super::{GroupActions, GroupCoordinator};
 use crate::state_machine::{CoordinatorAction, CoordinatorRequestId};
@@ -122,8 +123,7 @@ impl GroupCoordinator {
             each.map(|one| (&*topic.name, one.committed_metadata.as_deref()))
         });
         let expires = request.retention_time_ms != NOT_SET;
-        let metadata_max = self.settings.offset_metadata_max;
-        let bytes = batch_bytes(&request.group_id, partitions, expires, metadata_max);
+        let bytes = self.batch_bytes(&request.group_id, partitions, expires);
         let is_too_large = commit.batch_bytes_max.is_some_and(|max| bytes > max);
         let may_commit = self.may_commit(&commit.request);
         if may_commit.is_ok() && !is_too_large && commit.batch_bytes_max.is_some() {
@@ -184,19 +184,26 @@ impl GroupCoordinator {
             }
         }
     }
-}
 
-/// Size of the uncompressed batch with all records. `partitions` are pairs of topic and metadata.
-pub(super) fn batch_bytes<'a>(
-    group: &str,
-    partitions: impl Iterator<Item = (&'a str, Option<&'a str>)>,
-    expires: bool,
-    metadata_max: usize,
-) -> usize {
-    let metadata = partitions.map(|(topic, metadata)| (topic, metadata.unwrap_or_default()));
-    // Partitions with longer metadata are rejected individually.
-    let kept = metadata.filter(|(_, metadata)| !is_longer(metadata, metadata_max));
-    let of_record =
-        |(delta, (topic, metadata))| offset_record_bytes(delta, [group, topic, metadata], expires);
-    BATCH_OVERHEAD_BYTES + kept.enumerate().map(of_record).sum::<usize>()
+    /// Size of the uncompressed batch with all records. `partitions` are pairs of topic and metadata.
+    pub(super) fn batch_bytes<'a>(
+        &self,
+        group: &str,
+        partitions: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+        expires: bool,
+    ) -> usize {
+        let metadata = partitions.map(|(topic, metadata)| (topic, metadata.unwrap_or_default()));
+        // Partitions with longer metadata are rejected individually.
+        let kept = metadata
+            .filter(|(_, metadata)| !is_longer(metadata, self.settings.offset_metadata_max));
+        let id_bytes = if self.cluster.is_kafka_4() && !expires {
+            TOPIC_ID_BYTES
+        } else {
+            0
+        };
+        let of_record = |(delta, (topic, metadata))| {
+            offset_record_bytes(delta, [group, topic, metadata], expires) + id_bytes
+        };
+        BATCH_OVERHEAD_BYTES + kept.enumerate().map(of_record).sum::<usize>()
+    }
 }

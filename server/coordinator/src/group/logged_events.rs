@@ -9,7 +9,7 @@ use protocol::error::ErrorCode;
 pub struct GroupRebalanceLogMessage {
     /// The id of the group.
     pub group: Rc<str>,
-    /// The group's generation at that time.
+    /// The group's generation or epoch at that time.
     pub generation: i32,
     /// The step of the rebalance.
     pub event: RebalanceEvent,
@@ -31,7 +31,11 @@ pub enum RebalanceEvent {
     },
     /// The generation has no members.
     Empty,
-    /// A request was refused, because the group has a protocol of Kafka 4.
+    /// A classic group has become a consumer group.
+    Upgraded,
+    /// A consumer group becomes a classic group.
+    Downgraded,
+    /// A request was refused, because it is a share group or a streams group.
     Unsupported,
 }
 
@@ -65,6 +69,10 @@ pub enum RebalanceCauseKind {
     JoinMissed,
     /// It did not request its assignment within the rebalance timeout.
     SyncMissed,
+    /// It did not give up partitions within its rebalance timeout.
+    RevocationMissed,
+    /// Its heartbeat has found that the subscribed topics have changed.
+    TopicsChanged,
     /// It leads a group that was loaded with more than `group.max.size` members.
     TooManyMembers,
     /// The record of its assignment or of its new id could not be appended.

@@ -1,4 +1,4 @@
-//! Consumer, share and streams groups of Kafka 4 (KIP-848, 932, 1071), whose records stay in the log after their
+//! Share and streams groups of Kafka 4 (KIP-932, KIP-1071), whose records stay in the log after their
 //! feature is turned off.
 //!
 //! Such a group cannot be joined or deleted here. Its records would get no tombstones, and once compaction has
@@ -17,8 +17,8 @@ use super::{GroupActions, GroupCoordinator};
 use crate::state_machine::CoordinatorRequestId;
 use crate::time::CoordinatorTime;
 
-/// The types of their records. In each key the group's id follows the type.
-const RECORD_TYPES: RangeInclusive<i16> = 3..=23;
+/// The types of their records, and 16, which is replayed as that of a consumer group before. In each key the group's id follows the type.
+const RECORD_TYPES: RangeInclusive<i16> = 9..=23;
 
 /// For each group, the keys of its records that have no tombstone.
 #[derive(Default)]
@@ -46,6 +46,10 @@ impl NewerGroups {
         true
     }
 
+    pub fn has(&self, group: &str) -> bool {
+        self.0.contains_key(group)
+    }
+
     pub fn remove(&mut self, group: &str) {
         self.0.remove(group);
     }
@@ -67,7 +71,7 @@ impl GroupCoordinator {
             GroupCoordinatorRequest::Delete(id) => (id.as_str(), None),
             _ => return false,
         };
-        if !self.newer_groups.0.contains_key(id) {
+        if !self.newer_groups.has(id) {
             return false;
         }
         let (_, mut context) = self.with_context(now, out);

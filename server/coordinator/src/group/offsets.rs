@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::batch::control::TransactionResult;
-use protocol::ids::{LeaderEpoch, Offset, ProducerId, TimestampMs};
+use protocol::ids::{LeaderEpoch, Offset, ProducerId, TimestampMs, Uuid};
 
 use super::partition_map::TopicPartitionMap;
 use crate::state_machine::CoordinatorWriteId;
@@ -26,6 +26,16 @@ pub struct CommittedOffset {
     pub commit_timestamp: CoordinatorPastEventTime,
     /// When it expires, if set by the client (OffsetCommit versions 2 to 4).
     pub expire_timestamp: Option<TimestampMs>,
+    /// Only with Kafka 4's features. It is zero for a transactional commit.
+    pub topic_id: Option<Uuid>,
+}
+
+impl CommittedOffset {
+    /// Whether it is known to belong to the topic with this id; `None` if either id is unknown.
+    pub fn is_of(&self, topic: Uuid) -> Option<bool> {
+        let own = self.topic_id.filter(|it| !it.is_zero() && !topic.is_zero());
+        own.map(|it| it == topic)
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]

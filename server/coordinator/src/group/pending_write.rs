@@ -21,6 +21,8 @@ pub enum PendingGroupWrite {
     EmptyGeneration,
     /// A static member's new id.
     StaticMember(Box<StaticMemberRejoinWrite>),
+    /// Records of a consumer group.
+    Consumer(Rc<str>),
     Removal(OffsetTombstoneWrite),
     /// Extended retention of offsets.
     Extension(OffsetRetentionExtensionWrite),

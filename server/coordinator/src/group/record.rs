@@ -1,7 +1,7 @@
-//! The records of `__consumer_offsets`, in the versions that Kafka 3.9 writes.
+//! The records of `__consumer_offsets`, in the versions that Kafka writes.
 //!
 //! A key begins with its version, which also gives its type: 0 and 1 for an offset, 2 for a group.
-//! Later versions belong to unsupported protocols. A value begins with the version of its layout.
+//! `consumer/record` has later ones. A value begins with the version of its layout.
 
 use std::borrow::Cow;
 
@@ -22,6 +22,10 @@ const OFFSET_VALUE_VERSION_WITH_EXPIRY: i16 = 1;
 /// The last versions without tagged fields: Kafka writes these so that older brokers can read them.
 const OFFSET_VALUE_VERSION: i16 = 3;
 const GROUP_VALUE_VERSION: i16 = 3;
+/// The version of Kafka 4, whose tag has the topic's id.
+const OFFSET_VALUE_VERSION_WITH_TOPIC_ID: i16 = 4;
+/// It is up to this much larger.
+pub const TOPIC_ID_BYTES: usize = 21;
 
 #[derive(Clone, PartialEq, Debug)]
 pub enum GroupRecordKey<'a> {
@@ -62,6 +66,11 @@ pub fn offset(
     committed: &CommittedOffset,
 ) -> CoordinatorRecord {
     let (version, leader_epoch, expire_timestamp) = match committed.expire_timestamp {
+        None if committed.topic_id.is_some() => (
+            OFFSET_VALUE_VERSION_WITH_TOPIC_ID,
+            committed.leader_epoch,
+            -1,
+        ),
         None => (OFFSET_VALUE_VERSION, committed.leader_epoch, -1),
         Some(at) => (OFFSET_VALUE_VERSION_WITH_EXPIRY, LeaderEpoch::NONE, at.0),
     };
@@ -71,6 +80,10 @@ pub fn offset(
         metadata: Cow::Borrowed(&committed.metadata),
         commit_timestamp: committed.commit_timestamp.wall.0,
         expire_timestamp,
+        topic_id: committed
+            .topic_id
+            .filter(|_| version == OFFSET_VALUE_VERSION_WITH_TOPIC_ID)
+            .unwrap_or_default(),
     };
     CoordinatorRecord {
         key: offset_key(group, topic, partition),
@@ -137,18 +150,19 @@ pub fn decode_offset(bytes: &[u8]) -> Result<CommittedOffset, CoordinatorReplayE
         offset: Offset(value.offset),
         leader_epoch: LeaderEpoch(value.leader_epoch),
         metadata: value.metadata.into(),
+        topic_id: (version == OFFSET_VALUE_VERSION_WITH_TOPIC_ID).then_some(value.topic_id),
         commit_timestamp: CoordinatorPastEventTime::recorded(TimestampMs(value.commit_timestamp)),
         expire_timestamp: (value.expire_timestamp != -1)
             .then_some(TimestampMs(value.expire_timestamp)),
     })
 }
 
-fn version_of(decoder: &mut WireDecoder<'_>) -> Result<i16, DecodeError> {
+pub fn version_of(decoder: &mut WireDecoder<'_>) -> Result<i16, DecodeError> {
     let version = decoder.i16();
     decoder.finish(version)
 }
 
-fn known_version(error: DecodeError) -> CoordinatorReplayError {
+pub fn known_version(error: DecodeError) -> CoordinatorReplayError {
     match error {
         DecodeError::UnsupportedVersion(version) => CoordinatorReplayError::UnknownVersion(version),
         error => CoordinatorReplayError::Malformed(error),
@@ -172,6 +186,7 @@ mod tests {
                 offset: Offset(7),
                 leader_epoch: LeaderEpoch(3),
                 metadata: metadata.into(),
+                topic_id: None,
                 commit_timestamp: CoordinatorPastEventTime::recorded(TimestampMs(
                     1_700_000_000_000,
                 )),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
+use protocol::messages::consumer_group_describe;
 use protocol::messages::describe_groups::DescribedGroup;
 use protocol::messages::heartbeat::HeartbeatRequest;
 use protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
@@ -15,6 +16,7 @@ use protocol::messages::offset_fetch::{OffsetFetchRequestTopics, OffsetFetchResp
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use protocol::messages::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 
+use super::consumer::{Heartbeat, HeartbeatOutcome, Resolution};
 use crate::page::GroupOrTxnListingPage;
 
 /// A request for one group, or for all groups of this partition. The caller has checked
@@ -45,6 +47,12 @@ pub enum GroupCoordinatorRequest {
     DeleteOffsets(Box<OffsetDeleteRequest<'static>>),
     /// Topics were deleted: removes their committed offsets.
     TopicsDeleted(Vec<String>),
+    /// ConsumerGroupHeartbeat.
+    ConsumerHeartbeat(Box<Heartbeat>),
+    /// ConsumerGroupDescribe for one group.
+    ConsumerDescribe(String),
+    /// The topics of the expressions that a heartbeat has returned.
+    Resolved(Box<Resolution>),
 }
 
 impl GroupCoordinatorRequest {
@@ -64,9 +72,44 @@ impl GroupCoordinatorRequest {
             | GroupCoordinatorRequest::List(..)
             | GroupCoordinatorRequest::Describe(_)
             | GroupCoordinatorRequest::Delete(_)
+            | GroupCoordinatorRequest::ConsumerHeartbeat(_)
+            | GroupCoordinatorRequest::ConsumerDescribe(_)
+            | GroupCoordinatorRequest::Resolved(_)
             | GroupCoordinatorRequest::TopicsDeleted(_) => return None,
         };
         group.is_empty().then_some(ErrorCode::InvalidGroupId)
+    }
+
+    /// The group of a request that concerns its members, or deletes it.
+    pub(super) fn membership_group(&self) -> Option<&str> {
+        match self {
+            Self::Join(join) => Some(&join.request.group_id),
+            Self::Sync(body) => Some(&body.group_id),
+            Self::Heartbeat(body) => Some(&body.group_id),
+            Self::Leave(body) => Some(&body.group_id),
+            Self::Delete(id) => Some(id),
+            Self::ConsumerHeartbeat(heartbeat) => Some(&heartbeat.request.group_id),
+            _ => None,
+        }
+    }
+
+    /// The response to such a request with an error.
+    pub(super) fn failed(self, error: ErrorCode) -> GroupCoordinatorResponse {
+        let response = match self {
+            Self::Join(join) => GroupCoordinatorResponse::Join(JoinGroupResponse {
+                member_id: join.request.member_id,
+                ..Default::default()
+            }),
+            Self::Sync(_) => GroupCoordinatorResponse::Sync(Default::default()),
+            Self::Heartbeat(_) => GroupCoordinatorResponse::Heartbeat(error),
+            Self::Leave(_) => GroupCoordinatorResponse::Leave(Default::default()),
+            Self::Delete(_) => GroupCoordinatorResponse::Delete(error),
+            Self::ConsumerHeartbeat(_) => {
+                GroupCoordinatorResponse::ConsumerHeartbeat(Box::default())
+            }
+            other => unreachable!("{other:?} does not concern members"),
+        };
+        response.failed(error)
     }
 }
 
@@ -96,8 +139,48 @@ pub enum GroupCoordinatorResponse {
     Delete(ErrorCode),
     /// An error code for the group, or for each partition.
     DeleteOffsets(OffsetDeleteResponse<'static>),
-    /// The removal has started.
-    TopicsDeleted,
+    /// The member's epoch and assignment, or an error.
+    ConsumerHeartbeat(Box<HeartbeatOutcome>),
+    /// The group, or an error.
+    ConsumerDescribe(consumer_group_describe::DescribedGroup<'static>),
+    /// For `TopicsDeleted` and `Resolved`, whose records may not be stored yet.
+    Accepted,
+}
+
+impl GroupCoordinatorResponse {
+    /// Replaces the response to a request of [`GroupCoordinatorRequest::membership_group`] by an error.
+    pub(super) fn failed(self, error: ErrorCode) -> Self {
+        let error_code = error.code();
+        match self {
+            Self::Join(join) => Self::Join(JoinGroupResponse {
+                error_code,
+                generation_id: -1,
+                member_id: join.member_id,
+                ..Default::default()
+            }),
+            Self::Sync(_) => Self::Sync(SyncGroupResponse {
+                error_code,
+                ..Default::default()
+            }),
+            Self::Heartbeat(_) => Self::Heartbeat(error),
+            Self::Leave(_) => Self::Leave(LeaveGroupResponse {
+                error_code,
+                ..Default::default()
+            }),
+            Self::Delete(_) => Self::Delete(error),
+            Self::ConsumerHeartbeat(_) => {
+                Self::ConsumerHeartbeat(Box::new(HeartbeatOutcome::failed(error, None)))
+            }
+            other => unreachable!("{other:?} does not concern members"),
+        }
+    }
+}
+
+/// Shortens a message, since ids in it may be as long as any string of a response.
+pub(super) fn error_message(mut text: String) -> std::borrow::Cow<'static, str> {
+    const BYTES_MAX: usize = 2048;
+    text.truncate(text.floor_char_boundary(BYTES_MAX));
+    text.into()
 }
 
 /// A JoinGroup request and its sender. In version 0, the rebalance timeout equals the session
@@ -125,6 +208,8 @@ pub struct JoinGroupRequestWithClient {
 pub struct OffsetCommitWithSizeLimit {
     /// As the client sent it.
     pub request: OffsetCommitRequest<'static>,
+    /// The version of the request.
+    pub version: i16,
     /// Maximum size of the batch, in bytes.
     pub batch_bytes_max: Option<usize>,
 }
@@ -147,6 +232,10 @@ pub struct SingleGroupOffsetFetchRequest {
     pub topics: Option<Vec<OffsetFetchRequestTopics<'static>>>,
     /// Return an error for offsets that an open transaction may replace (KIP-447).
     pub require_stable: bool,
+    /// The id of a consumer group's member; `None` for others.
+    pub member: Option<String>,
+    /// Its epoch, or -1.
+    pub member_epoch: i32,
 }
 
 /// Filters for ListGroups; an empty list matches all groups.

@@ -45,8 +45,9 @@ pub(super) fn extend(
                 // retention time. This marks extended offsets.
                 commit_timestamp: CoordinatorPastEventTime::recorded(committed.min(now - 1)),
                 expire_timestamp,
-                // Records with an expiry time have no field for it.
+                // Records with an expiry time have no fields for these.
                 leader_epoch: LeaderEpoch::NONE,
+                topic_id: None,
                 ..known
             };
             let record = record::offset(id, &topic, partition, &offset);

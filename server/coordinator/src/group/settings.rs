@@ -22,4 +22,6 @@ pub struct GroupCoordinatorSettings {
     /// Maximum number of partitions of a commit, and of offsets in a check for expired ones, that
     /// are processed at once.
     pub steps_max: usize,
+    /// Those of consumer groups.
+    pub consumer: super::consumer::Settings,
 }

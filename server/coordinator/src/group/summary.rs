@@ -7,6 +7,7 @@ use protocol::ids::{Offset, PartitionIndex};
 
 use super::GroupCoordinator;
 use super::classic_group::ClassicGroup;
+use super::consumer;
 use super::state::GroupState;
 
 /// The work of one step, in copied offsets.
@@ -19,8 +20,10 @@ const BYTES_PER_WORK: usize = 64;
 /// The groups of one or more coordinators.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupStateCountsAndOffsets {
-    /// The number of groups in each state, in the order of [`GroupState::ALL`].
+    /// The number of classic groups in each state, in the order of [`GroupState::ALL`].
     pub by_state: [usize; GroupState::ALL.len()],
+    /// The same for consumer groups.
+    pub consumer_by_state: [usize; consumer::State::ALL.len()],
     /// The first groups, up to the caller's limit.
     pub groups: Vec<GroupMemberCountAndOffsets>,
 }
@@ -81,14 +84,19 @@ impl GroupCoordinator {
             Bound::Unbounded,
         );
         for (id, group) in self.groups.range::<str, _>(rest) {
-            out.by_state[group.state() as usize] += 1;
+            let consumer_group = self.consumer_groups.get(id);
+            match consumer_group {
+                Some(it) => out.consumer_by_state[it.state() as usize] += 1,
+                None => out.by_state[group.state() as usize] += 1,
+            }
+            work += consumer_group.map_or(0, |it| it.len());
             work += WORK_OF_NAME;
             let mut next_offset = None;
             if out.groups.len() < groups_max && group.state() != GroupState::Dead {
                 work += id.len() / BYTES_PER_WORK;
                 let mut summary = GroupMemberCountAndOffsets {
                     id: id.to_string(),
-                    members: group.len(),
+                    members: consumer_group.map_or(group.len(), |it| it.len()),
                     topics: Vec::new(),
                 };
                 next_offset = copy_offsets(group, ("", i32::MIN), &mut summary, &mut work);
@@ -152,6 +160,7 @@ mod tests {
             offsets_retention: Duration::ZERO,
             offsets_retention_check_interval: Duration::ZERO,
             steps_max: 1,
+            consumer: consumer::Settings::default(),
         });
         for (n, partitions) in partitions_of_groups.iter().enumerate() {
             let mut group = ClassicGroup::default();
@@ -162,6 +171,7 @@ mod tests {
                     metadata: "".into(),
                     commit_timestamp: CoordinatorPastEventTime::recorded(TimestampMs(0)),
                     expire_timestamp: None,
+                    topic_id: None,
                 };
                 group.offsets.put(topic, partition, Offset::ZERO, committed);
             }

@@ -57,6 +57,7 @@ impl Harness {
     /// A machine that has loaded these keys and values.
     fn with_log(log: &[(Vec<u8>, Vec<u8>)]) -> Harness {
         let settings = GroupCoordinatorSettings {
+            consumer: Default::default(),
             session_timeout_min: Duration::from_secs(6),
             session_timeout_max: Duration::from_secs(60),
             initial_rebalance_delay: Duration::from_secs(3),
@@ -200,11 +201,13 @@ impl Harness {
             topics: vec![OffsetCommitRequestTopic {
                 name: topic.to_owned().into(),
                 partitions: (0..partitions).map(partition).collect(),
+                ..Default::default()
             }],
             ..Default::default()
         };
         self.ask(GroupCoordinatorRequest::Commit(Box::new(
             OffsetCommitWithSizeLimit {
+                version: 8,
                 request,
                 batch_bytes_max,
             },
@@ -236,6 +239,8 @@ impl Harness {
 
     fn committed(&self) -> Vec<String> {
         let fetch = SingleGroupOffsetFetchRequest {
+            member: None,
+            member_epoch: -1,
             group: "g".to_owned(),
             topics: None,
             require_stable: false,

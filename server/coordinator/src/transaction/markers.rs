@@ -43,6 +43,7 @@ impl TransactionCoordinator {
                 id: markers,
                 producer: metadata.producer,
                 result,
+                version: metadata.version,
                 coordinator_epoch: self.settings.coordinator_epoch,
                 partitions: metadata.partitions.iter().cloned().collect(),
             }),

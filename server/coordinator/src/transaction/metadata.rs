@@ -10,23 +10,26 @@ use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{ProducerEpoch, ProducerId, TimestampMs};
 
-use super::TxnTopicPartition;
 use super::state::TransactionState;
+use super::{TransactionVersion, TxnTopicPartition};
 use crate::state_machine::ProducerIdAndEpoch;
 use crate::time::{CoordinatorExpiryVerdict, CoordinatorPastEventTime, CoordinatorTime};
 
 /// The last epoch assigned to a client. One more is reserved to fence it.
-const EPOCH_GIVEN_MAX: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
+pub(super) const EPOCH_GIVEN_MAX: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
 const EPOCH_MAX: ProducerEpoch = ProducerEpoch(i16::MAX);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct TransactionMetadata {
     pub(super) producer: ProducerIdAndEpoch,
-    /// The previous producer id. Not recorded, so lost by a reload, as in Kafka.
+    /// The producer id before the latest change, so usually the present one. Records of version 0 lack it.
     pub(super) last_producer_id: ProducerId,
-    /// The previous epoch, if the producer itself requested the new one (KIP-360). Not recorded
-    /// either.
+    /// The producer id after the decided transaction, if that has used the last epoch.
+    pub(super) next_producer_id: Option<ProducerId>,
+    /// The previous epoch, if its producer may continue with the new one (KIP-360). Not recorded.
     pub(super) last_epoch: ProducerEpoch,
+    /// The rules of the latest request that has added partitions or ended a transaction.
+    pub(super) version: TransactionVersion,
     pub(super) timeout_ms: i32,
     pub(super) state: TransactionState,
     /// The partitions of the transaction without a marker.
@@ -53,6 +56,8 @@ pub(super) struct TransactionalIdEntry {
 pub(super) enum PendingTxnOperationKind {
     /// An append of its next metadata, or the delay before a retry.
     Write,
+    /// The allocation of the producer id that follows the last epoch.
+    NextProducerId,
     /// Markers being written, or the delay before a retry.
     Markers,
     /// A partition knows a newer producer or coordinator, which takes over the transaction. Lasts
@@ -91,7 +96,9 @@ impl TransactionalIdEntry {
                 epoch: ProducerEpoch::NONE,
             },
             last_producer_id: ProducerId::NONE,
+            next_producer_id: None,
             last_epoch: ProducerEpoch::NONE,
+            version: TransactionVersion::V0,
             timeout_ms,
             state: TransactionState::Empty,
             partitions: BTreeSet::new(),
@@ -100,7 +107,7 @@ impl TransactionalIdEntry {
         })
     }
 
-    /// Fences the producer: its epoch becomes invalid, whether or not that can be recorded. Returns
+    /// Fences the producer below level 2: its epoch becomes invalid, whether or not that can be recorded. Returns
     /// the metadata to record, in which the transaction is aborted.
     pub(super) fn fence(&mut self, now: CoordinatorTime) -> TransactionMetadata {
         assert!(TransactionState::PrepareEpochFence.may_follow(self.metadata.state));
@@ -150,9 +157,17 @@ impl TransactionMetadata {
         } else {
             (self.producer.id, self.next_epoch(expected_epoch)?)
         };
+        let producer = ProducerIdAndEpoch { id, epoch };
+        let last_producer_id = match expected {
+            // A repeated request may be repeated again.
+            Some(_) if producer == self.producer => self.last_producer_id,
+            Some(_) => self.producer.id,
+            // The holder of the previous id is fenced, so the record must not name it.
+            None => id,
+        };
         Ok(InitProducerIdDecision::Next(TransactionMetadata {
-            producer: ProducerIdAndEpoch { id, epoch },
-            last_producer_id: self.producer.id,
+            producer,
+            last_producer_id,
             last_epoch,
             timeout_ms,
             partitions: BTreeSet::new(),
@@ -164,22 +179,21 @@ impl TransactionMetadata {
     pub(super) fn with_partitions(
         &self,
         added: impl IntoIterator<Item = TxnTopicPartition>,
+        version: TransactionVersion,
         now: CoordinatorTime,
     ) -> TransactionMetadata {
         let mut partitions = self.partitions.clone();
         partitions.extend(added);
-        let started = match self.state {
-            TransactionState::Ongoing => self.started,
-            _ => now.stamp(),
-        };
+        let started = self.start_of_transaction(now);
         TransactionMetadata {
             partitions,
             started,
+            version,
             ..self.moved(TransactionState::Ongoing, now)
         }
     }
 
-    /// Decides the end of the transaction.
+    /// Decides the end of the transaction, under the same epoch.
     pub(super) fn decided(
         &self,
         result: TransactionResult,
@@ -189,7 +203,32 @@ impl TransactionMetadata {
             TransactionResult::Commit => TransactionState::PrepareCommit,
             TransactionResult::Abort => TransactionState::PrepareAbort,
         };
-        self.moved(state, now)
+        TransactionMetadata {
+            version: TransactionVersion::V0,
+            ..self.moved(state, now)
+        }
+    }
+
+    /// Decides the end of the transaction under the next epoch. `fresh` replaces an exhausted producer id.
+    pub(super) fn decided_with_next_epoch(
+        &self,
+        result: TransactionResult,
+        fresh: Option<ProducerId>,
+        now: CoordinatorTime,
+    ) -> TransactionMetadata {
+        assert_eq!(fresh.is_some(), self.is_exhausted());
+        let ProducerIdAndEpoch { id, epoch } = self.producer;
+        TransactionMetadata {
+            producer: ProducerIdAndEpoch {
+                id,
+                epoch: ProducerEpoch(epoch.0.saturating_add(1)),
+            },
+            next_producer_id: fresh,
+            last_epoch: epoch,
+            version: TransactionVersion::V2,
+            started: self.start_of_transaction(now),
+            ..self.decided(result, now)
+        }
     }
 
     /// Completes the transaction after every partition got its marker.
@@ -199,9 +238,29 @@ impl TransactionMetadata {
             _ => TransactionState::CompleteAbort,
         };
         TransactionMetadata {
+            producer: self.next_producer(),
+            next_producer_id: None,
             partitions: BTreeSet::new(),
             ..self.moved(state, now)
         }
+    }
+
+    /// The producer of the transaction that follows a decided one.
+    pub(super) fn next_producer(&self) -> ProducerIdAndEpoch {
+        let epoch = ProducerEpoch(0);
+        let fresh = self.next_producer_id;
+        fresh.map_or(self.producer, |id| ProducerIdAndEpoch { id, epoch })
+    }
+
+    /// Whether the producer id has no further epoch for a client.
+    pub(super) fn is_exhausted(&self) -> bool {
+        is_exhausted(self.producer.epoch)
+    }
+
+    /// Whether the latest change has replaced an exhausted producer id.
+    pub(super) fn has_new_producer_id(&self) -> bool {
+        self.producer.epoch == ProducerEpoch(0)
+            && ![ProducerId::NONE, self.producer.id].contains(&self.last_producer_id)
     }
 
     /// The decided result, if the transaction is not completed yet.
@@ -252,6 +311,13 @@ impl TransactionMetadata {
         }
     }
 
+    fn start_of_transaction(&self, now: CoordinatorTime) -> CoordinatorPastEventTime {
+        match self.state {
+            TransactionState::Ongoing => self.started,
+            _ => now.stamp(),
+        }
+    }
+
     fn moved(&self, to: TransactionState, now: CoordinatorTime) -> TransactionMetadata {
         assert!(
             to.may_follow(self.state),
@@ -260,6 +326,7 @@ impl TransactionMetadata {
         );
         TransactionMetadata {
             state: to,
+            last_producer_id: self.producer.id,
             updated: now.stamp(),
             ..self.clone()
         }

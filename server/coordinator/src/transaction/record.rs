@@ -1,7 +1,7 @@
 //! The records of `__transaction_state`: encoding and decoding in Kafka's format.
 //!
-//! The key is the transactional id, the value its metadata. Kafka 3.9 writes values of
-//! version 0 and reads version 1, which has tagged fields, too.
+//! The key is the transactional id, the value its metadata. Values have version 1, with tagged
+//! fields, from `transaction.version` 1 on. Kafka 3.9 writes version 0 and reads both.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,19 +11,22 @@ use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use protocol::records::transaction::{PartitionsSchema, TransactionLogKey, TransactionLogValue};
 use protocol::wire::{DecodeError, WireDecoder};
 
-use super::TxnTopicPartition;
-use super::metadata::{TransactionMetadata, TransactionalIdEntry};
+use super::metadata::{EPOCH_GIVEN_MAX, TransactionMetadata, TransactionalIdEntry};
 use super::state::TransactionState;
+use super::{TransactionVersion, TxnTopicPartition};
 use crate::state_machine::{
     CoordinatorRecord, CoordinatorReplayError, ProducerIdAndEpoch, encoded,
 };
 use crate::time::CoordinatorPastEventTime;
 
 const KEY_VERSION: i16 = 0;
-const VALUE_VERSION: i16 = 0;
 
-/// The record with an id's metadata.
-pub(super) fn of(id: &str, metadata: &TransactionMetadata) -> CoordinatorRecord {
+/// The record with an id's metadata, at this level of `transaction.version`.
+pub(super) fn of(
+    id: &str,
+    metadata: &TransactionMetadata,
+    level: TransactionVersion,
+) -> CoordinatorRecord {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for partition in &metadata.partitions {
         let of_topic = topics.entry(&partition.topic).or_default();
@@ -34,7 +37,7 @@ pub(super) fn of(id: &str, metadata: &TransactionMetadata) -> CoordinatorRecord 
         topic: Cow::Borrowed(topic),
         partition_ids,
     });
-    let value = TransactionLogValue {
+    let mut value = TransactionLogValue {
         producer_id: metadata.producer.id.0,
         producer_epoch: metadata.producer.epoch.0,
         transaction_timeout_ms: metadata.timeout_ms,
@@ -46,10 +49,18 @@ pub(super) fn of(id: &str, metadata: &TransactionMetadata) -> CoordinatorRecord 
             TransactionState::Empty => TimestampMs::NONE.0,
             _ => metadata.started.wall.0,
         },
+        ..Default::default()
     };
+    // A client keeps version 2 for a while after the level was lowered. The next coordinator needs its tags.
+    let has_tags = level >= TransactionVersion::V1 || metadata.version.bumps_epoch();
+    if has_tags {
+        value.previous_producer_id = metadata.last_producer_id.0;
+        value.next_producer_id = metadata.next_producer_id.unwrap_or(ProducerId::NONE).0;
+        value.client_transaction_version = metadata.version.level().into();
+    }
     CoordinatorRecord {
         key: key(id),
-        value: Some(encoded(VALUE_VERSION, |to, version| {
+        value: Some(encoded(has_tags.into(), |to, version| {
             value.encode(to, version)
         })),
     }
@@ -112,10 +123,13 @@ fn decode_value(value: &[u8]) -> Result<TransactionalIdEntry, CoordinatorReplayE
         id: ProducerId(value.producer_id),
         epoch: ProducerEpoch(value.producer_epoch),
     };
-    Ok(TransactionalIdEntry::new(TransactionMetadata {
+    let next_producer_id = Some(ProducerId(value.next_producer_id));
+    let mut metadata = TransactionMetadata {
         producer,
-        last_producer_id: ProducerId::NONE,
+        last_producer_id: ProducerId(value.previous_producer_id),
+        next_producer_id: next_producer_id.filter(|id| *id != ProducerId::NONE),
         last_epoch: ProducerEpoch::NONE,
+        version: TransactionVersion::of_level(value.client_transaction_version),
         timeout_ms: value.transaction_timeout_ms,
         state,
         partitions,
@@ -125,7 +139,12 @@ fn decode_value(value: &[u8]) -> Result<TransactionalIdEntry, CoordinatorReplayE
         updated: CoordinatorPastEventTime::recorded(TimestampMs(
             value.transaction_last_update_timestamp_ms,
         )),
-    }))
+    };
+    // No record has the previous epoch, but an id is only replaced at its last one (KAFKA-20357).
+    if metadata.next_producer_id.is_some() || metadata.has_new_producer_id() {
+        metadata.last_epoch = EPOCH_GIVEN_MAX;
+    }
+    Ok(TransactionalIdEntry::new(metadata))
 }
 
 fn versioned(bytes: &[u8]) -> Result<(i16, &[u8]), DecodeError> {
@@ -138,6 +157,7 @@ fn versioned(bytes: &[u8]) -> Result<(i16, &[u8]), DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use TransactionVersion::{V0, V1, V2};
 
     fn metadata(state: TransactionState) -> TransactionMetadata {
         let partition = |topic: &str, partition| TxnTopicPartition {
@@ -150,7 +170,9 @@ mod tests {
                 epoch: ProducerEpoch(3),
             },
             last_producer_id: ProducerId::NONE,
+            next_producer_id: None,
             last_epoch: ProducerEpoch::NONE,
+            version: V0,
             timeout_ms: 60_000,
             state,
             partitions: [partition("b", 2), partition("a", 1), partition("b", 0)].into(),
@@ -161,7 +183,7 @@ mod tests {
 
     #[test]
     fn transaction_records_have_kafkas_format() {
-        let record = of("x", &metadata(TransactionState::Ongoing));
+        let record = of("x", &metadata(TransactionState::Ongoing), V0);
         assert_eq!(record.key, [0, 0, 0, 1, b'x']);
         let mut expected = vec![0, 0];
         expected.extend(7i64.to_be_bytes());
@@ -183,7 +205,7 @@ mod tests {
             if state == TransactionState::Empty {
                 metadata.partitions.clear();
             }
-            let record = of("an id", &metadata);
+            let record = of("an id", &metadata, V0);
             if state == TransactionState::Empty {
                 metadata.started = CoordinatorPastEventTime::recorded(TimestampMs::NONE);
             }
@@ -197,8 +219,28 @@ mod tests {
     }
 
     #[test]
+    fn tags_are_written_from_level_1_and_for_clients_of_version_2() {
+        let mut metadata = TransactionMetadata {
+            last_producer_id: ProducerId(7),
+            version: V2,
+            ..metadata(TransactionState::PrepareCommit)
+        };
+        let value = |metadata: &_, level| of("x", metadata, level).value.unwrap();
+        let old = self::metadata(TransactionState::Ongoing);
+        assert_eq!([V0, V1].map(|level| value(&old, level)[1]), [0, 1]);
+        let tagged = value(&metadata, V1);
+        assert_eq!(tagged[..2], [0, 1]);
+        assert!(tagged.ends_with(&[2, 0, 8, 0, 0, 0, 0, 0, 0, 0, 7, 2, 2, 0, 2]));
+        assert_eq!(decode_value(&tagged).unwrap().metadata, metadata);
+        metadata.next_producer_id = Some(ProducerId(8));
+        metadata.last_epoch = EPOCH_GIVEN_MAX;
+        let read = decode_value(&value(&metadata, V0)).unwrap();
+        assert_eq!(read.metadata, metadata);
+    }
+
+    #[test]
     fn damaged_and_unknown_records_are_refused() {
-        let record = of("x", &metadata(TransactionState::Ongoing));
+        let record = of("x", &metadata(TransactionState::Ongoing), V0);
         let value = record.value.unwrap();
         for end in 0..value.len() {
             assert!(decode(&record.key, Some(&value[..end])).is_err(), "{end}");

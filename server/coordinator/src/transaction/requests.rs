@@ -3,20 +3,20 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
 
-use super::metadata::{InitProducerIdDecision, PendingTxnOperationKind, TransactionalIdEntry};
+use super::metadata::{InitProducerIdDecision, TransactionalIdEntry};
 use super::state::TransactionState;
 use super::transactional_ids::{
     ActionAfterTxnTransition, TransactionCoordinator, TxnActions, TxnEndCause, reject, respond,
 };
 use super::{
-    TxnCoordinatorEffect, TxnCoordinatorRequest, TxnCoordinatorResponse, TxnTopicPartition,
+    TransactionVersion, TxnCoordinatorEffect, TxnCoordinatorRequest, TxnCoordinatorResponse,
+    TxnTopicPartition,
 };
 use crate::state_machine::{CoordinatorAction, CoordinatorRequestId, ProducerIdAndEpoch};
-use crate::time::CoordinatorTime;
+use crate::time::{CoordinatorMonotonicMs, CoordinatorTime};
 
 /// An InitProducerId request that waits for a new producer id.
 #[derive(Clone, Debug)]
@@ -24,6 +24,18 @@ pub(super) struct InitAwaitingProducerId {
     transactional_id: Arc<str>,
     timeout_ms: i32,
     expected: Option<ProducerIdAndEpoch>,
+}
+
+/// A request that adds partitions.
+#[derive(Debug)]
+pub(super) struct Addition {
+    pub(super) token: CoordinatorRequestId,
+    pub(super) transactional_id: Arc<str>,
+    producer: ProducerIdAndEpoch,
+    partitions: BTreeSet<TxnTopicPartition>,
+    version: TransactionVersion,
+    /// Until when it waits for a pending change.
+    pub(super) deadline: CoordinatorMonotonicMs,
 }
 
 impl TransactionCoordinator {
@@ -54,7 +66,19 @@ impl TransactionCoordinator {
                 transactional_id,
                 producer,
                 partitions,
-            } => self.add_partitions(now, token, (transactional_id, producer), partitions, out),
+                version,
+                wait_ms_max,
+            } => {
+                let request = Addition {
+                    token,
+                    transactional_id,
+                    producer,
+                    partitions,
+                    version,
+                    deadline: now.elapsed + wait_ms_max,
+                };
+                self.add_partitions(now, request, out);
+            }
             TxnCoordinatorRequest::VerifyPartitions {
                 transactional_id,
                 producer,
@@ -70,7 +94,11 @@ impl TransactionCoordinator {
                 transactional_id,
                 producer,
                 result,
-            } => self.end(now, token, (transactional_id, producer), result, out),
+                version,
+            } => match version.bumps_epoch() {
+                true => self.end_with_epoch(now, token, (transactional_id, producer), result, out),
+                false => self.end_in_epoch(now, token, (transactional_id, producer), result, out),
+            },
             TxnCoordinatorRequest::Describe(id) => respond(token, self.describe(&id), out),
             TxnCoordinatorRequest::List(filter, after) => {
                 let page = self.list(now, &filter, after.as_deref());
@@ -110,30 +138,25 @@ impl TransactionCoordinator {
             let new = TransactionalIdEntry::unused(fresh, timeout_ms, now);
             self.transactions.insert(id.clone(), new);
         }
-        let Some(transaction) = self.transactions.get_mut(&id) else {
+        let Some(transaction) = self.transactions.get(&id) else {
             return self.request_producer_id(token, pending_init, out);
         };
         if transaction.pending.is_some() {
             return reject(token, ErrorCode::ConcurrentTransactions, out);
         }
         let metadata = &transaction.metadata;
-        let (to, then) = match metadata.initialised(pending_init.expected, timeout_ms, fresh, now) {
-            Err(error) => return reject(token, error, out),
+        match metadata.initialised(pending_init.expected, timeout_ms, fresh, now) {
+            Err(error) => reject(token, error, out),
             Ok(InitProducerIdDecision::NeedsProducerId) => {
-                return self.request_producer_id(token, pending_init, out);
+                self.request_producer_id(token, pending_init, out)
             }
             Ok(InitProducerIdDecision::Next(to)) => {
-                (to, ActionAfterTxnTransition::Initialised(token))
+                self.record(id, to, ActionAfterTxnTransition::Initialised(token), out)
             }
             Ok(InitProducerIdDecision::Fences) => {
-                let cause = TxnEndCause::Successor(token);
-                (
-                    transaction.fence(now),
-                    ActionAfterTxnTransition::Decided(cause),
-                )
+                self.fence(now, id, TxnEndCause::Successor(token), out)
             }
-        };
-        self.record(id, to, then, out);
+        }
     }
 
     fn request_producer_id(
@@ -147,28 +170,33 @@ impl TransactionCoordinator {
         out.push(CoordinatorAction::Effect(effect));
     }
 
-    fn add_partitions(
+    pub(super) fn add_partitions(
         &mut self,
         now: CoordinatorTime,
-        token: CoordinatorRequestId,
-        (id, producer): (Arc<str>, ProducerIdAndEpoch),
-        partitions: BTreeSet<TxnTopicPartition>,
+        request: Addition,
         out: &mut TxnActions,
     ) {
-        let transaction = match self.of_producer(&id, producer) {
-            Err(error) => return reject(token, error, out),
-            Ok(transaction) => transaction,
-        };
-        let metadata = &transaction.metadata;
-        if transaction.pending.is_some() || metadata.result().is_some() {
-            return reject(token, ErrorCode::ConcurrentTransactions, out);
+        let (id, token) = (&request.transactional_id, request.token);
+        let is_pending = self
+            .transactions
+            .get(id)
+            .is_some_and(|it| it.pending.is_some());
+        // With version 2 the producer may have an id or epoch that only the pending record has.
+        if is_pending && request.version.bumps_epoch() {
+            return self.held.hold(now, request, out);
         }
+        let metadata = match self.of_producer(id, request.producer) {
+            Err(error) => return reject(token, error, out),
+            Ok(_) if is_pending => return self.held.hold(now, request, out),
+            Ok(transaction) => &transaction.metadata,
+        };
+        let partitions = request.partitions;
         if metadata.state == TransactionState::Ongoing && partitions.is_subset(&metadata.partitions)
         {
             return respond(token, TxnCoordinatorResponse::Done, out);
         }
-        let to = metadata.with_partitions(partitions, now);
-        self.record(id, to, ActionAfterTxnTransition::Added(token), out);
+        let to = metadata.with_partitions(partitions, request.version, now);
+        self.record(id.clone(), to, ActionAfterTxnTransition::Added(token), out);
     }
 
     /// Ignores a pending change, since the partition's log checks again.
@@ -192,46 +220,8 @@ impl TransactionCoordinator {
         Ok(verified.collect())
     }
 
-    fn end(
-        &mut self,
-        now: CoordinatorTime,
-        token: CoordinatorRequestId,
-        (id, producer): (Arc<str>, ProducerIdAndEpoch),
-        result: TransactionResult,
-        out: &mut TxnActions,
-    ) {
-        let transaction = match self.of_producer(&id, producer) {
-            Err(error) => return reject(token, error, out),
-            Ok(transaction) => transaction,
-        };
-        if transaction.pending.is_some() {
-            return reject(token, ErrorCode::ConcurrentTransactions, out);
-        }
-        let same = |done: TransactionResult| match done == result {
-            true => TxnCoordinatorResponse::Done,
-            false => TxnCoordinatorResponse::Rejected(ErrorCode::InvalidTxnState),
-        };
-        let response = match transaction.metadata.state {
-            TransactionState::Ongoing => {
-                let to = transaction.metadata.decided(result, now);
-                let then = ActionAfterTxnTransition::Decided(TxnEndCause::Producer(token));
-                return self.record(id, to, then, out);
-            }
-            TransactionState::CompleteCommit => same(TransactionResult::Commit),
-            TransactionState::CompleteAbort => same(TransactionResult::Abort),
-            TransactionState::Empty => TxnCoordinatorResponse::Rejected(ErrorCode::InvalidTxnState),
-            TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
-                unreachable!("decided transactions have pending markers")
-            }
-            TransactionState::Dead | TransactionState::PrepareEpochFence => {
-                unreachable!("these states are never stored")
-            }
-        };
-        respond(token, response, out);
-    }
-
     /// Returns a transactional id if it belongs to this producer.
-    fn of_producer(
+    pub(super) fn of_producer(
         &self,
         id: &str,
         producer: ProducerIdAndEpoch,
@@ -244,21 +234,5 @@ impl TransactionCoordinator {
             return Err(ErrorCode::ProducerFenced);
         }
         Ok(transaction)
-    }
-
-    /// Aborts a transaction that exceeded its timeout, under a new epoch.
-    pub(super) fn abort_timed_out(
-        &mut self,
-        now: CoordinatorTime,
-        id: &Arc<str>,
-        out: &mut TxnActions,
-    ) {
-        let transaction = self.transactions.get_mut(id).expect("an existing id");
-        assert_eq!(transaction.pending, None::<PendingTxnOperationKind>);
-        let to = transaction.fence(now);
-        let effect = TxnCoordinatorEffect::TimedOut(id.clone());
-        out.push(CoordinatorAction::Effect(effect));
-        let then = ActionAfterTxnTransition::Decided(TxnEndCause::Timeout);
-        self.record(id.clone(), to, then, out);
     }
 }

@@ -1,4 +1,4 @@
-//! The response to each request in each state, as in Kafka 3.9.
+//! The response to each request in each state, as in Kafka.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use protocol::batch::control::TransactionResult::{Abort, Commit};
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 
+use super::TransactionVersion::{V0, V2};
 use super::{
     ListTransactionsFilter, TransactionCoordinator, TransactionState, TxnCoordinatorEffect,
     TxnCoordinatorRequest, TxnCoordinatorResponse, TxnCoordinatorSettings, TxnMarkersToWrite,
@@ -104,6 +105,11 @@ impl Harness {
                 CoordinatorAction::Effect(TxnCoordinatorEffect::TimedOut(_)) => {}
                 CoordinatorAction::Effect(TxnCoordinatorEffect::WriteMarkers(markers)) => {
                     self.markers.push(markers)
+                }
+                CoordinatorAction::Effect(TxnCoordinatorEffect::NextProducerId(id)) => {
+                    let (now, next) = (self.now, ProducerId(self.next_producer_id));
+                    self.next_producer_id += 1;
+                    self.call(|machine, out| machine.on_next_producer_id(now, id, Ok(next), out));
                 }
                 CoordinatorAction::Effect(TxnCoordinatorEffect::ProducerId(token)) => {
                     let (now, id) = (self.now, ProducerId(self.next_producer_id));
@@ -205,6 +211,7 @@ impl Harness {
     /// A coordinator that loads this one's log.
     fn reloaded(&self) -> Harness {
         let mut harness = Harness::with_log(self.log.clone());
+        harness.machine.set_level(self.machine.level);
         harness.now.wall = self.now.wall;
         harness.next_producer_id = self.next_producer_id;
         harness
@@ -247,6 +254,8 @@ fn partitions(indexes: &[i32]) -> BTreeSet<TxnTopicPartition> {
 
 fn add(producer: ProducerIdAndEpoch, indexes: &[i32]) -> TxnCoordinatorRequest {
     TxnCoordinatorRequest::AddPartitions {
+        version: V0,
+        wait_ms_max: 0,
         transactional_id: "id".into(),
         producer,
         partitions: partitions(indexes),
@@ -266,6 +275,7 @@ fn end(producer: ProducerIdAndEpoch, result: TransactionResult) -> TxnCoordinato
         transactional_id: "id".into(),
         producer,
         result,
+        version: V0,
     }
 }
 
@@ -280,3 +290,4 @@ mod add_partitions;
 mod end_txn;
 mod init_producer_id;
 mod timeouts;
+mod version_2;

@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::TxnCoordinatorSettings;
 use super::metadata::PendingTxnOperationKind;
-use super::transactional_ids::{PendingTxnWrite, TransactionCoordinator, TxnActions};
+use super::transactional_ids::{PendingTxnWrite, TransactionCoordinator, TxnActions, TxnEndCause};
+use super::{TxnCoordinatorEffect, TxnCoordinatorSettings};
+use crate::state_machine::CoordinatorAction;
 use crate::time::{CoordinatorMonotonicMs, CoordinatorTime};
 
 /// How long to wait after a failed append or marker.
@@ -63,6 +64,7 @@ impl TxnCoordinatorTimers {
 
 impl TransactionCoordinator {
     pub(super) fn on_timers(&mut self, now: CoordinatorTime, out: &mut TxnActions) {
+        self.held.expire(now, out);
         while let Some(retry) = self.timers.take_retry(now) {
             match retry {
                 TxnLogOrMarkerWriteRetry::Write(failed) => self.append(*failed, out),
@@ -88,8 +90,10 @@ impl TransactionCoordinator {
             transaction.pending.is_none() && transaction.metadata.has_timed_out(now)
         });
         let late: Vec<_> = late.cloned().collect();
-        for id in &late {
-            self.abort_timed_out(now, id, out);
+        for id in late {
+            let effect = TxnCoordinatorEffect::TimedOut(id.clone());
+            out.push(CoordinatorAction::Effect(effect));
+            self.fence(now, id, TxnEndCause::Timeout, out);
         }
     }
 

@@ -12,13 +12,15 @@ use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
+use super::end::Ending;
+use super::held::HeldRequests;
 use super::metadata::{PendingTxnOperationKind, TransactionMetadata, TransactionalIdEntry};
 use super::requests::InitAwaitingProducerId;
 use super::state::TransactionState;
 use super::timers::TxnCoordinatorTimers;
 use super::{
-    TxnCoordinatorRequest, TxnCoordinatorResponse, TxnCoordinatorSettings, TxnMarkerWriteAttemptId,
-    record,
+    TransactionVersion, TxnCoordinatorRequest, TxnCoordinatorResponse, TxnCoordinatorSettings,
+    TxnMarkerWriteAttemptId, record,
 };
 use crate::state_machine::{
     CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorReplayBatchMetadata,
@@ -33,6 +35,8 @@ pub(super) type TxnActions = Vec<CoordinatorAction<TransactionCoordinator>>;
 #[derive(Debug)]
 pub struct TransactionCoordinator {
     pub(super) settings: TxnCoordinatorSettings,
+    /// The level of `transaction.version`.
+    pub(super) level: TransactionVersion,
     /// Ordered, so that operations on all ids are deterministic.
     pub(super) transactions: BTreeMap<Arc<str>, TransactionalIdEntry>,
     /// The ids with an open transaction, which may time out. Usually few.
@@ -41,6 +45,9 @@ pub struct TransactionCoordinator {
     writes: HashMap<CoordinatorWriteId, PendingTxnWrite>,
     /// Requests that wait for a producer id.
     pub(super) initialising: HashMap<CoordinatorRequestId, InitAwaitingProducerId>,
+    /// Ends of transactions that wait for the next producer id.
+    pub(super) ending: HashMap<Arc<str>, Ending>,
+    pub(super) held: HeldRequests,
     /// Markers being written, with the id of their transaction.
     pub(super) marking: HashMap<TxnMarkerWriteAttemptId, Arc<str>>,
     pub(super) timers: TxnCoordinatorTimers,
@@ -100,14 +107,23 @@ impl TransactionCoordinator {
     pub fn new(settings: TxnCoordinatorSettings) -> Self {
         Self {
             settings,
+            level: TransactionVersion::V0,
             transactions: BTreeMap::new(),
             ongoing: BTreeSet::new(),
             writes: HashMap::new(),
             initialising: HashMap::new(),
+            ending: HashMap::new(),
+            held: HeldRequests::default(),
             marking: HashMap::new(),
             timers: TxnCoordinatorTimers::default(),
             next_id: 0,
         }
+    }
+
+    /// Sets the level of `transaction.version`, at any time. It decides the version of further records, and the
+    /// rules of the coordinator's own aborts.
+    pub fn set_level(&mut self, level: TransactionVersion) {
+        self.level = level;
     }
 
     /// Starts to record a change.
@@ -127,14 +143,14 @@ impl TransactionCoordinator {
         self.append(PendingTxnWrite::TransactionMetadata(transition), out);
     }
 
-    fn existing(&mut self, id: &str) -> &mut TransactionalIdEntry {
+    pub(super) fn existing(&mut self, id: &str) -> &mut TransactionalIdEntry {
         let transaction = self.transactions.get_mut(id);
         transaction.expect("only existing ids change")
     }
 
     pub(super) fn append(&mut self, makes: PendingTxnWrite, out: &mut TxnActions) {
         let write = CoordinatorWriteId(self.next_id());
-        let records = makes.records();
+        let records = makes.records(self.level);
         self.writes.insert(write, makes);
         out.push(CoordinatorAction::Append(CoordinatorAppend {
             write,
@@ -149,7 +165,8 @@ impl TransactionCoordinator {
     }
 
     fn recorded(&mut self, now: CoordinatorTime, made: TxnTransition, out: &mut TxnActions) {
-        let (id, producer) = (made.transactional_id, made.to.producer);
+        let (id, producer) = (made.transactional_id, made.to.next_producer());
+        let bumps_epoch = made.to.version.bumps_epoch();
         match made.to.state {
             TransactionState::Ongoing => self.ongoing.insert(id.clone()),
             _ => self.ongoing.remove(&id),
@@ -168,6 +185,9 @@ impl TransactionCoordinator {
             ActionAfterTxnTransition::Nothing => {}
             ActionAfterTxnTransition::Decided(by) => {
                 match by {
+                    TxnEndCause::Producer(token) if bumps_epoch => {
+                        respond(token, TxnCoordinatorResponse::Producer(producer), out)
+                    }
                     TxnEndCause::Producer(token) => {
                         respond(token, TxnCoordinatorResponse::Done, out)
                     }
@@ -176,9 +196,10 @@ impl TransactionCoordinator {
                     }
                     TxnEndCause::Retry | TxnEndCause::Timeout => {}
                 }
-                self.send_markers(now, &id, out);
+                return self.send_markers(now, &id, out);
             }
         }
+        self.release(now, &id, out);
     }
 
     fn not_recorded(
@@ -207,17 +228,25 @@ impl TransactionCoordinator {
         let transaction = self.existing(&failed.transactional_id);
         transaction.pending = None;
         if let ActionAfterTxnTransition::Decided(by) = failed.then {
-            transaction.failed_fence |= by.fences();
+            transaction.failed_fence |= by.fences() && !failed.to.version.bumps_epoch();
         }
+        self.release(now, &failed.transactional_id, out);
     }
 
-    fn forgotten(&mut self, ids: &[Arc<str>], result: Result<Offset, ErrorCode>) {
+    fn forgotten(
+        &mut self,
+        now: CoordinatorTime,
+        ids: &[Arc<str>],
+        result: Result<Offset, ErrorCode>,
+        out: &mut TxnActions,
+    ) {
         for id in ids {
             if result.is_ok() {
                 self.transactions.remove(id);
             } else if let Some(transaction) = self.transactions.get_mut(id) {
                 transaction.pending = None;
             }
+            self.release(now, id, out);
         }
     }
 }
@@ -284,7 +313,9 @@ impl CoordinatorStateMachine for TransactionCoordinator {
                 self.timers.write_later(now, TombstonesInDoubt(ids))
             }
             (write @ TombstonesInDoubt(_), Err(_)) => self.timers.write_later(now, write),
-            (Tombstones(ids) | TombstonesInDoubt(ids), result) => self.forgotten(&ids, result),
+            (Tombstones(ids) | TombstonesInDoubt(ids), result) => {
+                self.forgotten(now, &ids, result, out)
+            }
         }
     }
 
@@ -293,7 +324,8 @@ impl CoordinatorStateMachine for TransactionCoordinator {
     }
 
     fn next_deadline(&self) -> Option<CoordinatorMonotonicMs> {
-        self.timers.next_deadline(!self.transactions.is_empty())
+        let timer = self.timers.next_deadline(!self.transactions.is_empty());
+        timer.into_iter().chain(self.held.next_deadline()).min()
     }
 
     fn on_unload(&mut self, out: &mut TxnActions) {
@@ -302,6 +334,8 @@ impl CoordinatorStateMachine for TransactionCoordinator {
             PendingTxnWrite::Tombstones(_) | PendingTxnWrite::TombstonesInDoubt(_) => None,
         });
         let mut tokens: Vec<_> = tokens.chain(self.initialising.keys().copied()).collect();
+        tokens.extend(self.ending.values().filter_map(|it| it.cause.token()));
+        tokens.extend(self.held.tokens());
         tokens.sort_unstable();
         for token in tokens {
             reject(token, ErrorCode::NotCoordinator, out);
@@ -311,10 +345,10 @@ impl CoordinatorStateMachine for TransactionCoordinator {
 }
 
 impl PendingTxnWrite {
-    fn records(&self) -> Vec<CoordinatorRecord> {
+    fn records(&self, level: TransactionVersion) -> Vec<CoordinatorRecord> {
         match self {
             Self::TransactionMetadata(to_make) => {
-                vec![record::of(&to_make.transactional_id, &to_make.to)]
+                vec![record::of(&to_make.transactional_id, &to_make.to, level)]
             }
             Self::Tombstones(ids) | Self::TombstonesInDoubt(ids) => {
                 ids.iter().map(|id| record::tombstone(id)).collect()
@@ -327,14 +361,9 @@ impl ActionAfterTxnTransition {
     /// The waiting request.
     fn token(self) -> Option<CoordinatorRequestId> {
         match self {
-            Self::Initialised(token)
-            | Self::Added(token)
-            | Self::Decided(TxnEndCause::Producer(token) | TxnEndCause::Successor(token)) => {
-                Some(token)
-            }
-            Self::Decided(TxnEndCause::Retry | TxnEndCause::Timeout)
-            | Self::Completed
-            | Self::Nothing => None,
+            Self::Initialised(token) | Self::Added(token) => Some(token),
+            Self::Decided(cause) => cause.token(),
+            Self::Completed | Self::Nothing => None,
         }
     }
 
@@ -349,6 +378,14 @@ impl ActionAfterTxnTransition {
 }
 
 impl TxnEndCause {
+    /// The waiting request.
+    pub(super) fn token(self) -> Option<CoordinatorRequestId> {
+        match self {
+            Self::Producer(token) | Self::Successor(token) => Some(token),
+            Self::Retry | Self::Timeout => None,
+        }
+    }
+
     /// Whether the producer gets a new epoch.
     fn fences(self) -> bool {
         matches!(self, TxnEndCause::Successor(_) | TxnEndCause::Timeout)

@@ -267,12 +267,14 @@ impl GroupSimulation {
                             commit_timestamp: -1,
                             committed_metadata: Some(metadata.clone().into()),
                         }],
+                        ..Default::default()
                     },
                 )
                 .collect(),
         };
         let kind = RequestKind::Commit(generation, values);
         let commit = OffsetCommitWithSizeLimit {
+            version: 8,
             request,
             batch_bytes_max: None,
         };

@@ -153,6 +153,7 @@ pub struct GroupSimulation {
 
 fn settings(members_max: usize) -> GroupCoordinatorSettings {
     GroupCoordinatorSettings {
+        consumer: Default::default(),
         session_timeout_min: Duration::from_secs(6),
         session_timeout_max: Duration::from_secs(60),
         initial_rebalance_delay: Duration::from_secs(3),
@@ -509,6 +510,8 @@ impl GroupSimulation {
         let mut said = BTreeMap::new();
         for group in GROUPS {
             let fetch = SingleGroupOffsetFetchRequest {
+                member: None,
+                member_epoch: -1,
                 group: group.to_owned(),
                 topics: None,
                 require_stable,

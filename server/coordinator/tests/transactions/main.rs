@@ -1,5 +1,5 @@
-//! Tests transactions with random schedules: producers that replace each other, timeouts, appends
-//! and markers that fail or are delayed, crashes and reloads.
+//! Tests transactions with random schedules: producers of both versions that replace each other,
+//! levels that change, timeouts, appends and markers that fail or are delayed, crashes and reloads.
 //!
 //! Each schedule ends without faults, and all transactions must end. The invariants are in
 //! `simulation/invariants` and `partition`. `CHIPLOG_COORDINATOR_SEED=<seed> cargo test -p

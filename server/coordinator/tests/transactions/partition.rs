@@ -1,9 +1,10 @@
 //! A simulated partition of a topic: checks of writes, open transactions, markers. The rules are
-//! those of Kafka 3.9 (see the engine's producer table).
+//! those of Kafka (see the engine's producer table).
 
 use std::collections::BTreeMap;
 
 use coordinator::state_machine::ProducerIdAndEpoch;
+use coordinator::transaction::{TransactionVersion, TxnMarkersToWrite};
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
@@ -27,6 +28,8 @@ struct ProducerStateEntry {
     is_open: bool,
     /// The guard of an unused verification.
     guard: Option<u64>,
+    /// The highest epoch of a transaction of version 2 that has this guard.
+    guarded_epoch: Option<ProducerEpoch>,
 }
 
 pub enum DataLogEntry {
@@ -55,17 +58,25 @@ impl DataPartition {
             coordinator_epoch: LeaderEpoch::NONE,
             is_open: false,
             guard: None,
+            guarded_epoch: None,
         })
     }
 
     /// Returns the guard for a new verification, or `None` if the transaction already has records
     /// here.
-    pub fn begin_verification(&mut self, id: ProducerId) -> Option<u64> {
+    pub fn begin_verification(
+        &mut self,
+        producer: ProducerIdAndEpoch,
+        version: TransactionVersion,
+    ) -> Option<u64> {
         self.next_guard += 1;
         let guard = self.next_guard;
-        let known = self.known(id);
-        if known.is_open {
+        let known = self.known(producer.id);
+        if known.is_open && producer.epoch <= known.epoch {
             return None;
+        }
+        if version.bumps_epoch() {
+            known.guarded_epoch = known.guarded_epoch.max(Some(producer.epoch));
         }
         Some(*known.guard.get_or_insert(guard))
     }
@@ -77,28 +88,29 @@ impl DataPartition {
         tag: TransactionTag,
     ) -> bool {
         let known = self.known(producer.id);
-        let verified = known.is_open || (guard.is_some() && guard == known.guard);
+        let verified = (known.is_open && known.epoch == producer.epoch)
+            || (guard.is_some() && guard == known.guard);
         if !verified || producer.epoch < known.epoch {
             return false;
         }
         known.epoch = producer.epoch;
         known.is_open = true;
-        known.guard = None;
+        if known.guarded_epoch <= Some(producer.epoch) {
+            (known.guard, known.guarded_epoch) = (None, None);
+        }
         self.log.push(DataLogEntry::Data { producer, tag });
         true
     }
 
-    pub fn mark(
-        &mut self,
-        producer: ProducerIdAndEpoch,
-        result: TransactionResult,
-        coordinator_epoch: LeaderEpoch,
-    ) -> ErrorCode {
+    pub fn mark(&mut self, markers: &TxnMarkersToWrite) -> ErrorCode {
+        let (producer, coordinator_epoch) = (markers.producer, markers.coordinator_epoch);
         if !self.exists {
             return ErrorCode::UnknownTopicOrPartition;
         }
         let known = self.known(producer.id);
-        if producer.epoch < known.epoch {
+        let is_late =
+            markers.version.bumps_epoch() && known.is_open && producer.epoch == known.epoch;
+        if producer.epoch < known.epoch || is_late {
             return ErrorCode::InvalidProducerEpoch;
         }
         if coordinator_epoch < known.coordinator_epoch {
@@ -107,15 +119,18 @@ impl DataPartition {
         known.epoch = producer.epoch;
         known.coordinator_epoch = coordinator_epoch;
         known.is_open = false;
-        known.guard = None;
-        self.log.push(DataLogEntry::Marker(producer, result));
+        if known.guarded_epoch < Some(producer.epoch) {
+            (known.guard, known.guarded_epoch) = (None, None);
+        }
+        self.log
+            .push(DataLogEntry::Marker(producer, markers.result));
         ErrorCode::None
     }
 
     /// Removes the guards, which are not stored.
     pub fn forget_verifications(&mut self) {
         for known in self.known.values_mut() {
-            known.guard = None;
+            (known.guard, known.guarded_epoch) = (None, None);
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use coordinator::state_machine::{CoordinatorRequestId, ProducerIdAndEpoch};
+use coordinator::transaction::TransactionVersion;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use test_rng::Rng;
@@ -12,6 +13,7 @@ use test_rng::Rng;
 pub enum ProducerCall {
     Init(Option<ProducerIdAndEpoch>),
     Add(ProducerIdAndEpoch, BTreeSet<usize>),
+    /// A write, for which the partition is verified, or with version 2 added.
     Verify(ProducerIdAndEpoch, usize),
     End(ProducerIdAndEpoch, TransactionResult),
     /// The opposite end for a transaction that was just ended.
@@ -21,6 +23,7 @@ pub enum ProducerCall {
 #[derive(Default)]
 pub struct TxnProducer {
     pub producer: Option<ProducerIdAndEpoch>,
+    pub version: TransactionVersion,
     /// Number of started transactions.
     pub transactions: u64,
     /// The partitions added to the transaction.
@@ -28,7 +31,7 @@ pub struct TxnProducer {
     /// The requested end, which it repeats until it gets a response.
     pub ending: Option<TransactionResult>,
     /// The end of the previous transaction, until the next request.
-    pub ended: Option<TransactionResult>,
+    pub ended: Option<(ProducerIdAndEpoch, TransactionResult)>,
     pub waits_for: Option<(CoordinatorRequestId, ProducerCall)>,
 }
 
@@ -41,7 +44,7 @@ impl TxnProducer {
         if let Some(result) = self.ending {
             return Some(ProducerCall::End(producer, result));
         }
-        if let Some(ended) = self.ended.take()
+        if let Some((producer, ended)) = self.ended.take()
             && rng.percent(10)
         {
             return Some(ProducerCall::EndOtherwise(producer, other(ended)));
@@ -49,12 +52,12 @@ impl TxnProducer {
         Some(match rng.below(100) {
             0..=1 => ProducerCall::Init(Some(producer)),
             2 => ProducerCall::Init(None),
-            3..=39 => {
+            3..=39 if !self.version.bumps_epoch() => {
                 let count = 1 + rng.below(3);
                 let added = (0..count).map(|_| rng.below(partitions)).collect();
                 ProducerCall::Add(producer, added)
             }
-            40..=84 => ProducerCall::Verify(producer, rng.below(partitions)),
+            3..=84 => ProducerCall::Verify(producer, rng.below(partitions)),
             n => {
                 let result = match n {
                     85..=93 => TransactionResult::Commit,
@@ -69,10 +72,11 @@ impl TxnProducer {
     /// Handles an error.
     pub fn rejected(&mut self, call: &ProducerCall, error: ErrorCode) {
         match error {
-            // Another client has fenced it.
+            // Another client has fenced it, or its transaction has timed out.
             ErrorCode::ProducerFenced | ErrorCode::InvalidProducerIdMapping => {
                 *self = TxnProducer {
                     transactions: self.transactions,
+                    version: self.version,
                     ..TxnProducer::default()
                 };
             }
@@ -88,6 +92,7 @@ impl TxnProducer {
         self.transactions += 1;
         self.added.clear();
         self.ending = None;
+        self.ended = None;
     }
 }
 

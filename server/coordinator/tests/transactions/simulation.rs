@@ -15,8 +15,9 @@ use coordinator::state_machine::{
 };
 use coordinator::time::{CoordinatorMonotonicMs, CoordinatorTime};
 use coordinator::transaction::{
-    TransactionCoordinator, TransactionState, TxnCoordinatorEffect, TxnCoordinatorRequest,
-    TxnCoordinatorResponse, TxnCoordinatorSettings, TxnMarkersToWrite, TxnTopicPartition,
+    TransactionCoordinator, TransactionState, TransactionVersion, TxnCoordinatorEffect,
+    TxnCoordinatorRequest, TxnCoordinatorResponse, TxnCoordinatorSettings, TxnMarkersToWrite,
+    TxnTopicPartition,
 };
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
@@ -55,10 +56,13 @@ pub enum CoverageEvent {
     Deleted,
     NewProducerId,
     AskedTwice,
+    LevelChanged,
+    NextEpoch,
+    NextProducerId,
 }
 
 impl CoverageEvent {
-    pub const ALL: [CoverageEvent; 17] = [
+    pub const ALL: [CoverageEvent; 20] = [
         CoverageEvent::Crash,
         CoverageEvent::ClockSet,
         CoverageEvent::Unload,
@@ -76,6 +80,9 @@ impl CoverageEvent {
         CoverageEvent::Deleted,
         CoverageEvent::NewProducerId,
         CoverageEvent::AskedTwice,
+        CoverageEvent::LevelChanged,
+        CoverageEvent::NextEpoch,
+        CoverageEvent::NextProducerId,
     ];
 }
 
@@ -86,6 +93,8 @@ struct RecordedTxnMetadata {
     state: TransactionState,
     partitions: BTreeSet<TxnTopicPartition>,
     started_ms: i64,
+    /// The producer after a decided transaction.
+    next: ProducerIdAndEpoch,
 }
 
 /// A verified batch that is not appended yet.
@@ -106,12 +115,13 @@ pub struct TxnSimulation {
     /// Difference between the wall clock and the true time.
     wall_ahead_ms: i64,
     machine: TransactionCoordinator,
+    level: TransactionVersion,
     coordinator_epoch: i32,
     log: Vec<CoordinatorRecord>,
     /// The recorded metadata of each id.
     recorded: BTreeMap<Arc<str>, RecordedTxnMetadata>,
     appends: VecDeque<CoordinatorAppend>,
-    producer_ids: VecDeque<CoordinatorRequestId>,
+    producer_ids: VecDeque<TxnCoordinatorEffect>,
     next_producer_id: i64,
     /// Pending markers, with the incarnations of the partitions when they were sent.
     markers: Vec<(TxnMarkersToWrite, [u64; PARTITIONS])>,
@@ -130,6 +140,8 @@ pub struct TxnSimulation {
     newest: BTreeMap<usize, ProducerIdAndEpoch>,
     /// The producers whose transactions were aborted under another epoch, by id.
     fenced: Vec<(Arc<str>, ProducerIdAndEpoch)>,
+    /// Whether a client or the level has had version 2, with which an aborted producer may continue.
+    has_version_2: bool,
     /// Expiry time of unused ids. In some schedules shorter than a transaction.
     id_expiration_ms: i64,
     /// The results that clients received for their transactions.
@@ -176,6 +188,12 @@ impl TxnSimulation {
         partitions.iter_mut().for_each(DataPartition::create);
         let mut clients = Vec::new();
         clients.resize_with(CLIENTS, TxnProducer::default);
+        // A third of the schedules has only old clients, a third both kinds, a third only new ones.
+        for (at, client) in clients.iter_mut().enumerate() {
+            if seed % 3 == 2 || (seed % 3 == 1 && at % 2 == 1) {
+                client.version = TransactionVersion::V2;
+            }
+        }
         let id_expiration_ms = match seed % 8 {
             0 => i64::from(TIMEOUT_MS) / 2,
             _ => EXPIRATION_MS,
@@ -186,6 +204,7 @@ impl TxnSimulation {
             loaded_at: TimestampMs(1_000_000),
             wall_ahead_ms: 0,
             machine: TransactionCoordinator::new(settings(0, id_expiration_ms)),
+            level: TransactionVersion::of_level((seed / 3 % 3) as i16),
             coordinator_epoch: 0,
             log: Vec::new(),
             recorded: BTreeMap::new(),
@@ -203,6 +222,7 @@ impl TxnSimulation {
             partitions,
             newest: BTreeMap::new(),
             fenced: Vec::new(),
+            has_version_2: !seed.is_multiple_of(3),
             id_expiration_ms,
             reported: BTreeMap::new(),
             faults: true,
@@ -228,7 +248,8 @@ impl TxnSimulation {
             3..=4 => self.unload(),
             5..=6 => self.delete_or_create(),
             660..=662 => self.set_clock(),
-            7..=8 => self.exhaust_an_epoch(),
+            663..=665 => self.change_level(),
+            7..=8 | 666..=682 => self.exhaust_an_epoch(),
             9 => self.pass(EXPIRATION_MS + 1),
             10..=14 => self.pass(i64::from(TIMEOUT_MS)),
             15..=49 => {
@@ -281,6 +302,8 @@ impl TxnSimulation {
         ),
     ) {
         let mut out = Vec::new();
+        self.machine.set_level(self.level);
+        self.has_version_2 |= self.level.bumps_epoch();
         call(&mut self.machine, &mut out);
         for action in out {
             match action {
@@ -289,9 +312,10 @@ impl TxnSimulation {
                     assert!(!append.records.is_empty());
                     self.appends.push_back(append);
                 }
-                CoordinatorAction::Effect(TxnCoordinatorEffect::ProducerId(token)) => {
-                    self.producer_ids.push_back(token)
-                }
+                CoordinatorAction::Effect(
+                    effect @ (TxnCoordinatorEffect::ProducerId(_)
+                    | TxnCoordinatorEffect::NextProducerId(_)),
+                ) => self.producer_ids.push_back(effect),
                 CoordinatorAction::Effect(TxnCoordinatorEffect::TimedOut(_)) => {}
                 CoordinatorAction::Effect(TxnCoordinatorEffect::WriteMarkers(markers)) => {
                     self.require_a_recorded_decision(&markers);

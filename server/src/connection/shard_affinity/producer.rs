@@ -64,7 +64,10 @@ pub fn only_owner(frame: &Bytes, shard: &Shard) -> Option<ShardId> {
     let request = ProduceRequest::decode(&mut decoder, version).ok()?;
     let (image, mut only) = (shard.image(), None);
     for topic in request.topic_data.iter() {
-        let topic_id = image.topic(&topic.name)?.id;
+        let topic_id = match topic.topic_id.is_zero() {
+            true => image.topic(&topic.name)?.id,
+            false => topic.topic_id,
+        };
         for part in topic.partition_data.iter() {
             let key = TopicIdPartition::new(topic_id, PartitionIndex(part.index));
             let owner = shard.owner_if_placed(&key)?;

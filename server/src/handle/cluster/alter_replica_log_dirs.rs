@@ -28,6 +28,7 @@ const FUTURE_SUFFIX_BYTES: usize = ".".len() + 32 + "-future".len();
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(AlterReplicaLogDirsRequest::decode)?;
     let image = shard.image();
+    let cordoned = shard.node.directories.cordoned_ids();
     let mut scatter = PartitionsByShard::default();
     for dir in &body.dirs {
         let (directories, path) = (&shard.node.directories, Path::new(&*dir.path));
@@ -42,6 +43,9 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
                     }
                     (LogDirStatus::Unknown, _) => Err(ErrorCode::LogDirNotFound),
                     (LogDirStatus::Failed, _) => Err(ErrorCode::KafkaStorageError),
+                    (LogDirStatus::Usable(to), _) if cordoned.contains(&to) => {
+                        Err(ErrorCode::InvalidReplicaAssignment)
+                    }
                     (LogDirStatus::Usable(to), Err(unknown)) => {
                         directories.request_directory(TopicPartition::new(&topic.name, index), to);
                         Err(unknown)

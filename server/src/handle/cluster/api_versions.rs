@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::features::SUPPORTED;
+use controller::features;
 use controller::image::METADATA_VERSION;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
@@ -42,7 +42,7 @@ pub fn response(
     let (image, zk_broker) = (shard.image(), shard.node.zk_broker());
     // Clients use what is announced, and an earlier release may have taken over a directory of Kafka 4.
     let served = image.features().filter_map(|(name, level)| {
-        let max = controller::features::level_max(name);
+        let max = features::level_max(name);
         (max > 0).then_some((name, level.min(max)))
     });
     let finalized = served.map(|(name, level)| FinalizedFeatureKey {
@@ -78,17 +78,15 @@ pub fn unsupported(mut request: ApiRequest) -> RequestOutcome {
 
 /// Older clients do not support features that can be disabled.
 fn supported(shard: &Shard, version: i16) -> Vec<SupportedFeatureKey<'static>> {
-    let known = SUPPORTED
-        .iter()
-        .filter(|(_, min, _)| version >= 4 || *min > 0);
+    let known = features::claimed().filter(|(_, min, _)| version >= 4 || *min > 0);
     known
         .map(|(name, min, max)| SupportedFeatureKey {
             name: Cow::Borrowed(name),
-            min_version: match *name == METADATA_VERSION && shard.config.is_in_kraft_mode() {
+            min_version: match name == METADATA_VERSION && shard.config.is_in_kraft_mode() {
                 true => registration::METADATA_VERSION_LEVEL_MIN,
-                false => *min,
+                false => min,
             },
-            max_version: *max,
+            max_version: max,
         })
         .collect()
 }

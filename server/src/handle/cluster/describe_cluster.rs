@@ -40,11 +40,16 @@ pub async fn handle(
     let image = shard.image();
     let brokers = shard.node.brokers_for(&image, request.listener);
     let controller = controller_for_clients(&shard, &brokers);
+    let brokers = match body.include_fenced_brokers {
+        true => shard.node.addresses_of(image.brokers(), request.listener),
+        false => brokers,
+    };
     let brokers = brokers.iter().map(|broker| DescribeClusterBroker {
         broker_id: broker.id.0,
         host: Cow::Borrowed(&broker.host),
         port: i32::from(broker.port),
         rack: broker.rack.as_deref().map(Cow::Borrowed),
+        is_fenced: image.broker(broker.id).is_some_and(|it| it.fenced),
     });
     let response = DescribeClusterResponse {
         endpoint_type: body.endpoint_type,

@@ -1,11 +1,12 @@
 //! DescribeLogDirs: returns the log directories with their disk space and replicas (KIP-113,
-//! KIP-827).
+//! KIP-827, KIP-1066).
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use controller::cordons;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::describe_log_dirs::{
@@ -101,7 +102,15 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     }
     let (directories, config) = (shard.node.directories.clone(), shard.config.clone());
     let states = ring::offload_concurrent(move || directories.states(&config.log_dirs)).await;
-    let results = states.into_iter().map(|state| described(state, &by_place));
+    let mut cordoned = shard.node.directories.cordoned_ids();
+    cordoned.retain(|_| cordons::are_recorded(&shard.image()));
+    let results = states.into_iter().map(|state| DescribeLogDirsResult {
+        is_cordoned: state
+            .usable
+            .as_ref()
+            .is_some_and(|(id, _)| cordoned.contains(id)),
+        ..described(state, &by_place)
+    });
     let response = DescribeLogDirsResponse {
         results: results.collect(),
         ..Default::default()
@@ -151,5 +160,6 @@ fn described(
         topics: topics.collect(),
         total_bytes: bytes(space.total_bytes),
         usable_bytes: bytes(space.usable_bytes),
+        ..Default::default()
     }
 }

@@ -119,6 +119,7 @@ fn inner_request(
     // The client's quotas count, but its connection is held by the other broker, and this one is not.
     let quotas = ConnectionThrottle::default().begin(&shard.quotas, &attributes);
     Ok(ApiRequest {
+        is_forwarded: true,
         body_at: frame.len() - decoder.remaining(),
         api,
         api_version: version,

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::reassignments::ReassignmentTarget;
+use controller::reassignments::{ReassignmentTarget, ReplicationFactorChange};
 use controller::zookeeper::ReplicaAssignment;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
@@ -32,8 +32,13 @@ pub async fn alter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         (topic.name.to_string(), requests.collect())
     });
     let requests: Vec<(String, Vec<ReassignmentTarget>)> = requests.collect();
-    let results = admin::reassign(&shard, requests).await;
+    let factor = match body.allow_replication_factor_change {
+        true => ReplicationFactorChange::Allowed,
+        false => ReplicationFactorChange::Forbidden,
+    };
+    let results = admin::reassign(&shard, requests, factor).await;
     let mut response = AlterPartitionReassignmentsResponse {
+        allow_replication_factor_change: body.allow_replication_factor_change,
         error_message: None,
         ..Default::default()
     };

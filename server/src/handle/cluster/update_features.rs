@@ -8,11 +8,14 @@ use protocol::messages::update_features::{
     UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 
-use crate::admin;
+use crate::admin::{self, FeatureUpdateScope};
 use crate::handle::error_fields::{code_of, message_of};
 use crate::handle::request_fields::execution_mode;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
+
+/// From this version on the response has no results for single features.
+const ALL_OR_NONE_SINCE: i16 = 2;
 
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(UpdateFeaturesRequest::decode)?;
@@ -22,17 +25,22 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         level: update.max_version_level,
         upgrade_type: FeatureUpgradeType::from_wire(update.upgrade_type),
     });
-    let changed = admin::update_features(&shard, updates.collect(), mode).await;
+    let version = request.version();
+    let scope = match version {
+        ALL_OR_NONE_SINCE.. => FeatureUpdateScope::AllOrNone,
+        _ => FeatureUpdateScope::EachAlone,
+    };
+    let changed = admin::update_features(&shard, updates.collect(), scope, mode).await;
     let response = UpdateFeaturesResponse {
         error_code: code_of(&changed),
         error_message: match &changed {
             Err(rejection) => rejection.message.clone().map(Cow::Owned),
-            Ok(_) => Some("".into()),
+            Ok(_) => (version < ALL_OR_NONE_SINCE).then_some("".into()),
         },
         ..Default::default()
     };
-    let results = changed.unwrap_or_default();
-    let version = request.version();
+    let results = changed.ok().filter(|_| version < ALL_OR_NONE_SINCE);
+    let results = results.unwrap_or_default();
     let mut encoder = request.begin_response();
     response.begin(&mut encoder, version, results.len());
     for (feature, result) in results {

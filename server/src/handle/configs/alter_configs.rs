@@ -1,5 +1,5 @@
-//! AlterConfigs and IncrementalAlterConfigs: change the configuration of topics, brokers and client
-//! metrics subscriptions (KIP-133, 226, 339, 714). The first replaces all overrides, the second
+//! AlterConfigs and IncrementalAlterConfigs: change the configuration of topics, brokers, groups and client
+//! metrics subscriptions (KIP-133, 226, 339, 714, 848). The first replaces all overrides, the second
 //! changes single ones. Changes are effective before the response is sent.
 
 mod encode_passwords;
@@ -14,11 +14,14 @@ use std::sync::Arc;
 use config::describe::BrokerConfigDescriber;
 use config::dynamic::{self, DynamicConfigScope};
 use controller::alter_configs::{
-    AlterConfigOp as KeyChange, BrokerConfigRules, alter_broker, alter_client_metrics, alter_topic,
+    AlterConfigOp as KeyChange, BrokerConfigRules, alter_broker, alter_client_metrics, alter_group,
+    alter_topic,
 };
 use controller::image::ConfigResourceType;
 use controller::zookeeper::ConfigEntity;
-use controller::{ApiError, MetadataImage, MetadataRecord, MetadataRecordsAndResponse};
+use controller::{
+    ApiError, MetadataImage, MetadataRecord, MetadataRecordsAndResponse, cordons, elr,
+};
 use protocol::ids::BrokerId;
 use protocol::messages::alter_configs::{self as whole, AlterConfigsResponse};
 use protocol::messages::incremental_alter_configs::{
@@ -163,7 +166,7 @@ async fn alter_each<'a, R: AlterableConfigResource<'a>>(
                 forward_to_controller::alter(shard, (status, request), requested, validate_only)
                     .await
             }
-            None => alter(shard, requested, validate_only).await,
+            None => alter(shard, request, requested, validate_only).await,
         };
         let mut results = results.into_iter();
         for (resource, authorized) in chunk.into_iter().zip(authorized) {
@@ -254,6 +257,7 @@ impl<'a> AlterableConfigResource<'a> for whole::in_frame::AlterConfigsResource<'
 /// set.
 async fn alter(
     shard: &Rc<Shard>,
+    request: &ApiRequest,
     mut requested: Vec<ResourceConfigChanges>,
     validate_only: bool,
 ) -> Vec<Result<(), ApiError>> {
@@ -275,6 +279,7 @@ async fn alter(
     let entities = written.filter_map(|it| it.entity(&shard.image())).collect();
     let listeners = check_listeners(shard, &requested).await;
     let listeners_rejection = listeners.clone().err();
+    let knows_paths = request.is_forwarded || !node.is_kraft_controller();
     let change = MetadataChangeShardRequest::new(move |image| {
         let times = occurrences(&requested);
         let mut records = Vec::new();
@@ -289,6 +294,9 @@ async fn alter(
             {
                 return Err(rejection.clone());
             }
+            if !knows_paths {
+                cordons::check_unforwarded(image, &decided)?;
+            }
             records.extend(decided);
             Ok(())
         });
@@ -296,6 +304,7 @@ async fn alter(
         if validate_only {
             records.clear();
         }
+        records.extend(elr::after_settings(image, &records));
         Ok(MetadataRecordsAndResponse { records, outcome })
     });
     let change = change.of_settings(entities);
@@ -339,7 +348,8 @@ fn decide(
     resource: &ResourceConfigChanges,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     let kind = ConfigResourceType::from_wire(resource.kind);
-    let Some(kind) = kind.filter(|kind| *kind != ConfigResourceType::Group) else {
+    let has_groups = node.zk_broker().is_none();
+    let Some(kind) = kind.filter(|kind| has_groups || *kind != ConfigResourceType::Group) else {
         return Err(invalid_request(format!(
             "Unknown resource type {}",
             resource.kind
@@ -363,7 +373,11 @@ fn decide(
             alter_broker(image, &rules, &resource.name, &changes)
         }
         ConfigResourceType::ClientMetrics => alter_client_metrics(image, &resource.name, &changes),
-        ConfigResourceType::Topic | ConfigResourceType::Group => {
+        ConfigResourceType::Group => {
+            let broker = BrokerConfigDescriber::new(&node.config, image);
+            alter_group(image, &broker.sources(), &resource.name, &changes)
+        }
+        ConfigResourceType::Topic => {
             let broker = BrokerConfigDescriber::new(&node.config, image);
             alter_topic(image, &broker.sources(), &resource.name, &changes)
         }

@@ -1,5 +1,5 @@
-//! DescribeConfigs: returns the effective configuration of topics, this broker and client metrics
-//! subscriptions, with its sources (KIP-133, 226, 569, 714).
+//! DescribeConfigs: returns the effective configuration of topics, this broker, groups and client metrics
+//! subscriptions, with its sources (KIP-133, 226, 569, 714, 848).
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -8,7 +8,7 @@ use std::rc::Rc;
 use config::describe::BrokerConfigDescriber;
 use controller::config_source::{ConfigEntry, ConfigKeyDoc, ConfigSource};
 use controller::image::ConfigResourceType;
-use controller::{ApiError, MetadataImage};
+use controller::{ApiError, MetadataImage, group_config};
 use protocol::error::ErrorCode;
 use protocol::messages::describe_configs::in_frame::{
     DescribeConfigsRequest, DescribeConfigsResource,
@@ -31,6 +31,7 @@ const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const BROKER_LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
+const GROUP: i8 = 32;
 
 /// The estimated size of a resource in the response, for which memory is reserved before it is
 /// written.
@@ -39,6 +40,8 @@ const RESOURCE_BYTES: usize = 4 * 1024;
 /// so that a request of a few MB can have a response of several GB.
 const REPEATED_BYTES_MAX: usize = 16 * 1024 * 1024;
 const REPEATED: &str = "The resource is described already.";
+/// Groups are rejected beyond that size too, since any name has all their keys.
+const TOO_MANY_GROUPS: &str = "The response is full. Describe fewer groups in one request.";
 
 pub async fn handle(
     shard: Rc<Shard>,
@@ -49,7 +52,7 @@ pub async fn handle(
     let version = request.version();
     let image = shard.image();
     let broker = BrokerConfigDescriber::new(&shard.config, &image);
-    let unexpected = unexpected(&body).await;
+    let unexpected = unexpected(&shard, &body).await;
     let estimate = RESOURCE_BYTES * body.resources.len();
     let estimate = estimate.min(REPEATED_BYTES_MAX);
     request.wait_for_room(&shard, estimate).await;
@@ -68,6 +71,9 @@ pub async fn handle(
         let entries = match &unexpected {
             Some(text) => Err(invalid_request(text)),
             None if repeated => Err(invalid_request(REPEATED)),
+            None if resource.resource_type == GROUP && encoder.len() > REPEATED_BYTES_MAX => {
+                Err(invalid_request(TOO_MANY_GROUPS))
+            }
             None => entries(&shard, &authorizer, &broker, &image, &resource),
         };
         match entries {
@@ -93,9 +99,13 @@ pub async fn handle(
 }
 
 /// Checks the resource types. As in Kafka, one invalid type rejects the whole request.
-async fn unexpected(body: &DescribeConfigsRequest<'_>) -> Option<String> {
+async fn unexpected(shard: &Shard, body: &DescribeConfigsRequest<'_>) -> Option<String> {
+    let known: &[i8] = match shard.node.zk_broker() {
+        Some(_) => &[TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS],
+        None => &[TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP],
+    };
     for (n, resource) in body.resources.iter().enumerate() {
-        if ![TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS].contains(&resource.resource_type) {
+        if !known.contains(&resource.resource_type) {
             let name = &resource.resource_name;
             return Some(format!(
                 "Unexpected resource type UNKNOWN for resource {name}"
@@ -139,6 +149,11 @@ fn entries(
             check_own_id(shard, name, &shard.node.broker_id.0.to_string())?;
             let entry = |(logger, level)| plain(logger, level, ConfigSource::BrokerLogger);
             Ok(levels::all().into_iter().map(entry).collect())
+        }
+        GROUP if name.is_empty() => Err(invalid_request("Group name must not be empty")),
+        GROUP => {
+            let overrides = image.overrides(ConfigResourceType::Group, name);
+            Ok(group_config::describe(&broker.sources(), &overrides))
         }
         _ if name.is_empty() => {
             let text = "Client metrics subscription name must not be empty";

@@ -118,6 +118,7 @@ pub async fn describe_cluster(
             host: endpoint.host.clone(),
             port: endpoint.port.into(),
             rack: None,
+            ..Default::default()
         })
     });
     let brokers: Vec<_> = controllers.collect();

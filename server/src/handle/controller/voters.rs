@@ -76,10 +76,13 @@ async fn added(shard: &Shard, body: &AddRaftVoterRequest<'_>) -> Result<(), Raft
     )
     .await?;
     entry.kraft_versions = supported_kraft_versions(shard, &entry).await?;
-    KraftVoterHandle::of(shard)
-        .change_voters(RaftVoterChange::Add(entry))
-        .await
-        .ok_or_else(stopped)?
+    let voter = KraftVoterHandle::of(shard);
+    let added = match body.ack_when_committed {
+        true => voter.change_voters(RaftVoterChange::Add(entry)).await,
+        // A Kafka controller that adds itself fetches nothing until it has the response.
+        false => voter.begin_adding(entry).await,
+    };
+    added.ok_or_else(stopped)?
 }
 
 async fn wait_until_possible(
@@ -99,14 +102,10 @@ async fn wait_until_possible(
         });
     }
     let (deadline, mut is_logged) = (ring::timer::now() + wait_max, false);
-    let (what, key) = match change {
-        RaftVoterChange::Add(entry) => ("add", entry.key),
-        RaftVoterChange::Remove(key) => ("remove", *key),
-    };
     loop {
-        let change = change.clone();
+        let planned = change.clone();
         match voter
-            .inspect(move |raft| raft.voters_after(&change))
+            .inspect(move |raft| raft.voters_after(&planned))
             .await
             .ok_or_else(stopped)?
         {
@@ -114,10 +113,10 @@ async fn wait_until_possible(
                 if error.code == ErrorCode::RequestTimedOut && ring::timer::now() < deadline =>
             {
                 if !std::mem::replace(&mut is_logged, true)
-                    && let Some(more) = WAITS.due(key.id)
+                    && let Some(more) = WAITS.due(change.to_string())
                 {
                     let (wait_ms_max, cause) = (wait_max.as_millis(), error.message);
-                    tracing::info!(wait_ms_max, %cause, "waiting to {what} the voter {key}{more}");
+                    tracing::info!(wait_ms_max, %cause, "waiting to {change}{more}");
                 }
                 ring::timer::sleep(LOOK_INTERVAL).await;
             }

@@ -18,6 +18,9 @@ use crate::handle::duplicates::REPEATS_BYTES_MAX;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
+/// The first version in which a group that is unknown or not classic is an error.
+const NOT_FOUND_SINCE: i16 = 6;
+
 pub async fn handle(
     shard: Rc<Shard>,
     request: ApiRequest,
@@ -42,6 +45,7 @@ pub async fn handle(
             .into_iter()
             .map(|id| (id, Err(ErrorCode::GroupAuthorizationFailed)));
         for (id, result) in responses.into_iter().chain(denied) {
+            let result = result.map(|it| in_version(it, version));
             let described = described(&authorizer, &id, result, body.include_authorized_operations);
             of_id.insert(id, described);
         }
@@ -62,6 +66,18 @@ pub async fn handle(
     encoder.recount(begins_at, body.groups.len(), count);
     response.end_groups(&mut encoder, version);
     request.finish_response(encoder)
+}
+
+fn in_version(mut response: GroupCoordinatorResponse, version: i16) -> GroupCoordinatorResponse {
+    if let GroupCoordinatorResponse::Describe(described) = &mut response {
+        described
+            .error_message
+            .take_if(|_| version < NOT_FOUND_SINCE);
+        if described.error_message.is_some() {
+            described.error_code = ErrorCode::GroupIdNotFound.code();
+        }
+    }
+    response
 }
 
 fn described(

@@ -23,29 +23,40 @@ use crate::handle::request_fields::partition_key;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
+/// The first version with the ids of topics instead of their names.
+const TOPIC_IDS_SINCE: i16 = 10;
+
 pub async fn handle(
     shard: Rc<Shard>,
     request: ApiRequest,
     authorizer: RequestAuthorizer,
 ) -> RequestOutcome {
     let body = request.body(OffsetCommitRequest::decode)?;
-    if let Err(denied) = authorizer.check(AclOperation::Read, AclResource::Group(&body.group_id)) {
-        return respond(&request, topic_results(&body.topics, denied).await);
-    }
     let image = shard.image();
+    if let Err(denied) = authorizer.check(AclOperation::Read, AclResource::Group(&body.group_id)) {
+        return respond(&request, &image, topic_results(&body.topics, denied).await);
+    }
     let mut body = body.into_owned();
+    let mut results = Vec::new();
+    if request.version() >= TOPIC_IDS_SINCE {
+        results = topic_results(
+            &name_topics(&mut body.topics, &image).await,
+            ErrorCode::UnknownTopicId,
+        )
+        .await;
+    }
     let (allowed, denied) = split_by_right(std::mem::take(&mut body.topics), &authorizer).await;
     let (known, unknown) = split(allowed, &image).await;
-    let mut results = topic_results(&unknown, ErrorCode::UnknownTopicOrPartition).await;
+    results.extend(topic_results(&unknown, ErrorCode::UnknownTopicOrPartition).await);
     results.extend(topic_results(&denied, ErrorCode::TopicAuthorizationFailed).await);
     if known.is_empty() {
-        return respond(&request, results);
+        return respond(&request, &image, results);
     }
     if request.version() == 0 {
         // Kafka stores these offsets in ZooKeeper, so the whole request is rejected.
         results.extend(topic_results(&known, ErrorCode::None).await);
         let topics = failed(results, ErrorCode::UnsupportedVersion).await;
-        return respond(&request, merged(topics));
+        return respond(&request, &image, merged(topics));
     }
     let group_id = body.group_id.to_string();
     let known_results = topic_results(&known, ErrorCode::None).await;
@@ -54,6 +65,7 @@ pub async fn handle(
     let requested = Box::new(OffsetCommitWithSizeLimit {
         batch_bytes_max: batch_bytes_max(&shard, partitions),
         request: body,
+        version: request.version(),
     });
     let committed = groups::send_request(
         &shard,
@@ -66,7 +78,7 @@ pub async fn handle(
         Ok(_) => unreachable!("unexpected response to a commit"),
         Err(error) => failed(known_results, error).await,
     });
-    respond(&request, merged(results))
+    respond(&request, &image, merged(results))
 }
 
 /// Returns the maximum size of a batch of offsets. It only matters for commits of very many
@@ -85,6 +97,25 @@ pub fn batch_bytes_max(shard: &Shard, partitions: usize) -> Option<usize> {
 
 type OwnedOffsetCommitTopic = OffsetCommitRequestTopic<'static>;
 type OffsetCommitTopicResults = Vec<OffsetCommitResponseTopic<'static>>;
+
+/// Gives the topics their names, and takes out those with unknown ids.
+async fn name_topics(
+    topics: &mut Vec<OwnedOffsetCommitTopic>,
+    image: &MetadataImage,
+) -> Vec<OwnedOffsetCommitTopic> {
+    let mut unknown = Vec::new();
+    for (step, mut topic) in std::mem::take(topics).into_iter().enumerate() {
+        match image.topic_by_id(topic.topic_id) {
+            Some(known) => {
+                topic.name = known.name.to_string().into();
+                topics.push(topic);
+            }
+            None => unknown.push(topic),
+        }
+        yield_between_steps(step).await;
+    }
+    unknown
+}
 
 /// Splits the topics into those that the client may read and the others.
 async fn split_by_right(
@@ -127,7 +158,11 @@ async fn split(
         for (list, partitions) in [(&mut known, existing), (&mut unknown, missing)] {
             if !partitions.is_empty() {
                 let name = name.clone();
-                list.push(OffsetCommitRequestTopic { name, partitions });
+                list.push(OffsetCommitRequestTopic {
+                    name,
+                    partitions,
+                    ..Default::default()
+                });
             }
         }
         yield_between_steps(step).await;
@@ -155,6 +190,7 @@ async fn topic_results(
         }
         results.push(OffsetCommitResponseTopic {
             name: topic.name.to_string().into(),
+            topic_id: topic.topic_id,
             partitions,
         });
         yield_between_steps(step).await;
@@ -180,7 +216,8 @@ async fn failed(
 fn merged(mut topics: OffsetCommitTopicResults) -> OffsetCommitTopicResults {
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     topics.dedup_by(|next, kept| {
-        let same = next.name == kept.name;
+        let same =
+            next.name == kept.name && (!next.name.is_empty() || next.topic_id == kept.topic_id);
         if same {
             kept.partitions.append(&mut next.partitions);
         }
@@ -189,7 +226,17 @@ fn merged(mut topics: OffsetCommitTopicResults) -> OffsetCommitTopicResults {
     topics
 }
 
-fn respond(request: &ApiRequest, topics: OffsetCommitTopicResults) -> RequestOutcome {
+fn respond(
+    request: &ApiRequest,
+    image: &MetadataImage,
+    mut topics: OffsetCommitTopicResults,
+) -> RequestOutcome {
+    for topic in topics
+        .iter_mut()
+        .filter(|_| request.version() >= TOPIC_IDS_SINCE)
+    {
+        topic.topic_id = image.topic(&topic.name).map_or(topic.topic_id, |it| it.id);
+    }
     let response = OffsetCommitResponse {
         topics,
         ..Default::default()

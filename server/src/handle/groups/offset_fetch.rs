@@ -10,6 +10,7 @@ use coordinator::group::request::{
     GroupCoordinatorRequest, GroupCoordinatorResponse, SingleGroupOffsetFetchRequest,
 };
 use protocol::error::ErrorCode;
+use protocol::ids::Uuid;
 use protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
@@ -27,6 +28,8 @@ use crate::shard::Shard;
 const GROUP_ERROR_SINCE: i16 = 2;
 /// The first version with several groups.
 const BATCHED_SINCE: i16 = 8;
+/// The first version with the ids of topics instead of their names.
+const TOPIC_IDS_SINCE: i16 = 10;
 
 pub async fn handle(
     shard: Rc<Shard>,
@@ -86,7 +89,7 @@ fn bytes_of(described: &OffsetFetchResponseGroup<'_>) -> usize {
 #[derive(Default)]
 struct OffsetFetchRequestedPartitions<'a> {
     all: bool,
-    partitions: HashMap<Cow<'a, str>, HashSet<i32>>,
+    partitions: HashMap<(Cow<'a, str>, Uuid), HashSet<i32>>,
 }
 
 impl<'a> OffsetFetchRequestedPartitions<'a> {
@@ -96,7 +99,10 @@ impl<'a> OffsetFetchRequestedPartitions<'a> {
             return !std::mem::replace(&mut self.all, true);
         };
         for topic in topics {
-            let of_topic = self.partitions.entry(topic.name.clone()).or_default();
+            let of_topic = self
+                .partitions
+                .entry((topic.name.clone(), topic.topic_id))
+                .or_default();
             let indexes = &mut topic.partition_indexes;
             indexes.retain(|index| of_topic.insert(*index));
         }
@@ -119,16 +125,22 @@ async fn fetch(
     }
     let is_visible =
         |topic: &str| authorizer.allows(AclOperation::Describe, AclResource::Topic(topic));
-    let mut denied = Vec::new();
+    let (image, has_ids, mut denied) = (shard.image(), version >= TOPIC_IDS_SINCE, Vec::new());
     if let Some(topics) = requested
         .topics
         .as_mut()
-        .filter(|_| authorizer.is_enabled())
+        .filter(|_| authorizer.is_enabled() || has_ids)
     {
-        for (n, topic) in std::mem::take(topics).into_iter().enumerate() {
-            match is_visible(&topic.name) {
-                true => topics.push(topic),
-                false => denied.push(failed_topic(&topic, ErrorCode::TopicAuthorizationFailed)),
+        for (n, mut topic) in std::mem::take(topics).into_iter().enumerate() {
+            if let Some(known) = image.topic_by_id(topic.topic_id).filter(|_| has_ids) {
+                topic.name = known.name.to_string().into();
+            }
+            if has_ids && topic.name.is_empty() {
+                denied.push(failed_topic(&topic, ErrorCode::UnknownTopicId));
+            } else if is_visible(&topic.name) {
+                topics.push(topic);
+            } else {
+                denied.push(failed_topic(&topic, ErrorCode::TopicAuthorizationFailed));
             }
             yield_between_steps(n).await;
         }
@@ -136,7 +148,10 @@ async fn fetch(
     let is_all = requested.topics.is_none();
     let mut described = from_coordinator(shard, version, requested, require_stable).await;
     if is_all {
-        described.topics.retain(|topic| is_visible(&topic.name));
+        described.topics.retain_mut(|topic| {
+            topic.topic_id = image.topic(&topic.name).map(|it| it.id).unwrap_or_default();
+            is_visible(&topic.name) && !(has_ids && topic.topic_id.is_zero())
+        });
     } else if described.error_code == ErrorCode::None.code() || version < GROUP_ERROR_SINCE {
         described.topics.extend(denied);
     }
@@ -154,6 +169,8 @@ async fn from_coordinator(
         group: requested.group_id.to_string(),
         topics: requested.topics.clone(),
         require_stable,
+        member: requested.member_id.as_deref().map(str::to_owned),
+        member_epoch: requested.member_epoch,
     });
     match groups::send_request(shard, &requested.group_id, request).await {
         Ok(GroupCoordinatorResponse::Fetch(described)) => described,
@@ -168,6 +185,7 @@ fn single(body: OffsetFetchRequest<'_>) -> OffsetFetchRequestGroup<'_> {
         let topics = topics.into_iter().map(|topic| OffsetFetchRequestTopics {
             name: topic.name,
             partition_indexes: topic.partition_indexes,
+            ..Default::default()
         });
         topics.collect()
     });
@@ -233,5 +251,6 @@ fn failed_topic(
     OffsetFetchResponseTopics {
         name: Cow::Owned(topic.name.to_string()),
         partitions: topic.partition_indexes.iter().map(partition).collect(),
+        topic_id: topic.topic_id,
     }
 }

@@ -34,6 +34,7 @@ const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
+const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 type OffsetLookupResult = Result<Option<TimestampAndOffset>, ErrorCode>;
 
@@ -182,6 +183,8 @@ fn query_of(version: i16, timestamp: i64) -> Result<ListOffsetsQuery, ErrorCode>
         MAX_TIMESTAMP => (7, ListOffsetsQuery::MaxTimestamp),
         EARLIEST_LOCAL => (8, ListOffsetsQuery::EarliestLocal),
         LATEST_TIERED => (9, ListOffsetsQuery::LatestTiered),
+        // A log that is not tiered has neither offset.
+        EARLIEST_PENDING_UPLOAD => (11, ListOffsetsQuery::LatestTiered),
         _ => return Err(ErrorCode::UnsupportedVersion),
     };
     match version < since {

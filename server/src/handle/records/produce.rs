@@ -1,5 +1,5 @@
 //! Produce: sends the batches to the shards that own their partitions, and responds when all are
-//! done (KIP-98, KIP-467, KIP-890, KIP-951).
+//! done (KIP-98, KIP-467, KIP-516, KIP-890, KIP-951).
 //!
 //! The steps of a produce with acks=all:
 //! 1. This handler checks the request, and `shard_requests/split_by_shard` splits it by shard.
@@ -17,13 +17,15 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use controller::image::MetadataImage;
 use coordinator::state_machine::ProducerIdAndEpoch;
+use coordinator::transaction::TransactionVersion;
 use engine::append::AppendOrigin;
 use protocol::batch::BatchHeader;
 use protocol::error::ErrorCode;
-use protocol::ids::PartitionIndex;
+use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::produce::PartitionProduceData;
-use protocol::messages::produce::in_frame::ProduceRequest;
+use protocol::messages::produce::in_frame::{ProduceRequest, TopicProduceData};
 use protocol::topic_name;
 
 use self::check_records::usable_records;
@@ -32,7 +34,7 @@ use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactional_append::{self, ProduceTransaction};
 use crate::handle::partition_walker::{PartitionWalker, Step, TopicLookup, yield_between_steps};
 use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::node::rejected_first_batches::ProducedBatch;
+use crate::node::rejected_first_batches::{ProducedBatch, ProducedTopic};
 use crate::partition::{Acks, AppendOutcome, TopicIdPartition};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -41,6 +43,12 @@ use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The first version that supports TRANSACTION_ABORTABLE.
 const ABORTABLE_SINCE: i16 = 11;
+
+/// The first version that adds its partitions to the transaction.
+const ADDS_SINCE: i16 = 12;
+
+/// The first version that has the ids of topics instead of their names.
+const TOPIC_ID_SINCE: i16 = 13;
 
 /// Clients with this id may write to internal topics, as in Kafka.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
@@ -52,9 +60,9 @@ pub async fn handle(
 ) -> RequestOutcome {
     let body = request.body(ProduceRequest::decode)?;
     let produce = Produce::check(&shard, &request, &authorizer, &body).await;
-    let mut response = Response::begin(&request, &body);
     let image = shard.image();
-    let (mut name, mut topic) = (Cow::Borrowed(""), Ok(None));
+    let mut response = Response::begin(&request, &image, &body);
+    let (mut name, mut id, mut topic) = (Cow::Borrowed(""), Uuid::ZERO, Ok(None));
     let mut walker = PartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
     loop {
         let chunk = walker.clone();
@@ -62,13 +70,10 @@ pub async fn handle(
         for step in walker.chunk() {
             match step {
                 Step::Topic(next) => {
-                    name = next.name;
-                    topic = match produce.acks {
-                        Ok(_) => authorized_topic(&authorizer, AclOperation::Write, &image, &name),
-                        Err(error) => Err(error),
-                    };
+                    topic = produce.check_topic(&authorizer, &image, &next);
+                    (name, id) = (next.name, next.topic_id);
                 }
-                Step::Partition(part) => match produce.check_partition(&name, topic, &part) {
+                Step::Partition(part) => match produce.check_partition((&name, id), topic, &part) {
                     Ok(part) => partitions.add(shard.owner(&part.key), part),
                     Err(rejected) => partitions.add_result(rejected),
                 },
@@ -118,14 +123,10 @@ impl<'a> Produce<'a> {
             }
         }
         // The first batch of a transaction in a partition is verified, unless this is disabled.
-        let verifies = || {
-            shard
-                .borrow_live()
-                .transactions
-                .partition_verification_enable
-        };
-        let origin = match transaction {
-            Some(_) if !verifies() => AppendOrigin::VerifiedClient,
+        let origin = match &transaction {
+            Some(transaction) if !transaction.needs_coordinator(shard) => {
+                AppendOrigin::VerifiedClient
+            }
             _ => AppendOrigin::Client,
         };
         let deadline = ring::timer::now() + Duration::from_millis(body.timeout_ms.max(0) as u64);
@@ -139,14 +140,30 @@ impl<'a> Produce<'a> {
         }
     }
 
+    fn check_topic<'i>(
+        &self,
+        authorizer: &RequestAuthorizer,
+        image: &'i MetadataImage,
+        topic: &TopicProduceData<'_>,
+    ) -> TopicLookup<'i> {
+        self.acks?;
+        if self.request.version() < TOPIC_ID_SINCE {
+            return authorized_topic(authorizer, AclOperation::Write, image, &topic.name);
+        }
+        let known = image.topic_by_id(topic.topic_id);
+        let known = known.ok_or(ErrorCode::UnknownTopicId)?;
+        authorizer.check(AclOperation::Write, AclResource::Topic(&known.name))?;
+        Ok(Some(known))
+    }
+
     fn check_partition(
         &self,
-        name: &str,
+        name_or_id: (&str, Uuid),
         topic: TopicLookup<'_>,
         part: &PartitionProduceData<'_>,
     ) -> Result<PartitionToAppend, AppendOutcome> {
         let key = key_of(self.request, topic, part)
-            .map_err(|error| reject_partition(self.shard, name, part, error))?;
+            .map_err(|error| reject_partition(self.shard, name_or_id, part, error))?;
         let records = usable_records(self.request.version(), part)?;
         Ok(PartitionToAppend {
             key,
@@ -209,6 +226,7 @@ async fn transaction_of(
         transactional_id: id.unwrap_or_default().into(),
         producer,
         supports_abortable: version >= ABORTABLE_SINCE,
+        version: TransactionVersion::of_request(version, ADDS_SINCE),
     }))
 }
 
@@ -239,15 +257,20 @@ fn key_of(
 
 fn reject_partition(
     shard: &Shard,
-    topic: &str,
+    (name, id): (&str, Uuid),
     part: &PartitionProduceData<'_>,
     error: ErrorCode,
 ) -> AppendOutcome {
-    if error == ErrorCode::UnknownTopicOrPartition
-        && let Some(bytes) = part.records.as_ref().and_then(|it| it.bytes())
+    if matches!(
+        error,
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
+    ) && let Some(bytes) = part.records.as_ref().and_then(|it| it.bytes())
     {
         let batch = ProducedBatch {
-            topic,
+            topic: match id.is_zero() {
+                true => ProducedTopic::Name(name),
+                false => ProducedTopic::Id(id),
+            },
             partition: PartitionIndex(part.index),
             bytes,
         };

@@ -132,6 +132,11 @@ fn described_partition(
     partition: &PartitionImage,
 ) -> DescribeTopicPartitionsResponsePartition {
     let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
+    // With the feature, chiplog's own list has only the candidates that may have lost records.
+    let eligible = match reachable.has_elr() || partition.isr.is_empty() {
+        true => &partition.elr,
+        false => &partition.eligible_leaders,
+    };
     let leader = reachable.leader(&key, partition);
     // Kafka's KRaft brokers report a missing leader only by its id.
     let error = leader.err().filter(|_| !reachable.is_kraft_cluster());
@@ -142,7 +147,7 @@ fn described_partition(
         leader_epoch: partition.leader_epoch.0,
         replica_nodes: raw(&partition.replicas),
         isr_nodes: raw(&partition.isr),
-        eligible_leader_replicas: Some(raw(&partition.eligible_leaders)),
+        eligible_leader_replicas: Some(raw(eligible)),
         last_known_elr: Some(raw(&partition.last_eligible_leaders)),
         offline_replicas: reachable.offline_replicas(&key, partition),
     }

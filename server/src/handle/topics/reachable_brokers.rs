@@ -125,6 +125,11 @@ impl<'a> BrokersReachableByClients<'a> {
         self.shard.node.kraft_broker().is_some()
     }
 
+    /// Whether the cluster keeps eligible replicas in Kafka's own fields.
+    pub fn has_elr(&self) -> bool {
+        self.image.has_elr()
+    }
+
     /// Whether a replica in a KRaft cluster is on a reachable broker, and not in a directory that it has lost.
     fn is_online(&self, broker: BrokerId, directory: Option<&Uuid>) -> bool {
         let registered = self.image.broker(broker).filter(|_| self.has(broker));

@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use coordinator::transaction::{TxnCoordinatorRequest, TxnTopicPartition};
+use coordinator::transaction::{TransactionVersion, TxnCoordinatorRequest, TxnTopicPartition};
 use protocol::error::ErrorCode;
 use protocol::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use protocol::topic_name::CONSUMER_OFFSETS;
@@ -52,6 +52,8 @@ async fn add(
         transactional_id: body.transactional_id.as_ref().into(),
         producer: txn_producer(body.producer_id, body.producer_epoch),
         partitions: [offsets].into(),
+        version: TransactionVersion::V0,
+        wait_ms_max: 0,
     };
     transactions::send_request(shard, &body.transactional_id, requested).await?;
     Ok(())

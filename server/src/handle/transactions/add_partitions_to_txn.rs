@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use coordinator::transaction::{TxnCoordinatorRequest, TxnCoordinatorResponse, TxnTopicPartition};
+use coordinator::transaction::{
+    TransactionVersion, TxnCoordinatorRequest, TxnCoordinatorResponse, TxnTopicPartition,
+};
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
 use protocol::messages::add_partitions_to_txn::{
@@ -24,12 +26,14 @@ use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::request_fields::{partition_key, txn_producer};
 use crate::metrics::requests::RequestTypeMetricLabel;
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
+use crate::shard::{STEPS_MAX, Shard};
 
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 /// The first version with several transactions.
 const BATCHED_SINCE: i16 = 4;
+
+type TopicResults<'a> = Vec<AddPartitionsToTxnTopicResult<'a>>;
 
 pub async fn handle(
     shard: Rc<Shard>,
@@ -66,12 +70,8 @@ pub async fn handle(
         request.metrics.count_as(kind);
     }
     let mut results = Vec::with_capacity(transactions.len());
-    for transaction in transactions {
-        let topic_results = serve(&shard, &authorizer, &transaction, request.version()).await;
-        results.push(AddPartitionsToTxnResult {
-            transactional_id: transaction.transactional_id,
-            topic_results,
-        });
+    for some in transactions.chunks(STEPS_MAX) {
+        results.extend(serve(&shard, &authorizer, some, request.version()).await);
     }
     let mut response = AddPartitionsToTxnResponse::default();
     if is_batched {
@@ -83,16 +83,47 @@ pub async fn handle(
     request.respond(&response, AddPartitionsToTxnResponse::encode)
 }
 
-/// Returns an error code for each partition of one transaction.
+/// Returns an error code for each partition. The transactions wait for their records at the same time.
 async fn serve<'a>(
+    shard: &Rc<Shard>,
+    authorizer: &RequestAuthorizer,
+    transactions: &[AddPartitionsToTxnTransaction<'a>],
+    version: i16,
+) -> Vec<AddPartitionsToTxnResult<'a>> {
+    let (mut requests, mut checks) = (Vec::new(), Vec::new());
+    for transaction in transactions {
+        let checked = check(shard, authorizer, transaction, version).await;
+        checks.push(checked.map(|it| requests.push((&*transaction.transactional_id, it))));
+    }
+    let mut responses = transactions::send_requests(shard, requests)
+        .await
+        .into_iter();
+    let results = transactions
+        .iter()
+        .zip(checks)
+        .map(|(transaction, checked)| {
+            let topic_results = checked.err().unwrap_or_else(|| {
+                let response = responses.next().expect("one for each request");
+                results_of_response(transaction, response, version)
+            });
+            AddPartitionsToTxnResult {
+                transactional_id: transaction.transactional_id.clone(),
+                topic_results,
+            }
+        });
+    results.collect()
+}
+
+/// Returns the request for the coordinator, or why the transaction is rejected.
+async fn check<'a>(
     shard: &Rc<Shard>,
     authorizer: &RequestAuthorizer,
     transaction: &AddPartitionsToTxnTransaction<'a>,
     version: i16,
-) -> Vec<AddPartitionsToTxnTopicResult<'a>> {
+) -> Result<TxnCoordinatorRequest, TopicResults<'a>> {
     let id = AclResource::TransactionalId(&transaction.transactional_id);
     if let Err(denied) = authorizer.check(AclOperation::Write, id) {
-        return results(transaction, |_, _| denied);
+        return Err(results(transaction, |_, _| denied));
     }
     let mut denied = BTreeSet::new();
     for (n, topic) in transaction.topics.iter().enumerate() {
@@ -116,26 +147,45 @@ async fn serve<'a>(
         indexes.any(|index| rejection(&topic.name, *index).is_some())
     });
     if is_rejected {
-        return results(transaction, |topic, index| {
+        return Err(results(transaction, |topic, index| {
             rejection(topic, index).unwrap_or(ErrorCode::OperationNotAttempted)
-        });
+        }));
     }
     let partitions = partitions_of(transaction);
     let transactional_id: Arc<str> = transaction.transactional_id.as_ref().into();
     let producer = txn_producer(transaction.producer_id, transaction.producer_epoch);
-    let requested = match transaction.verify_only {
-        true => TxnCoordinatorRequest::VerifyPartitions {
+    if transaction.verify_only {
+        return Ok(TxnCoordinatorRequest::VerifyPartitions {
             transactional_id,
             producer,
             partitions,
+        });
+    }
+    // A broker's other transactions wait for the same response, so it is held only for one of its pauses.
+    let settings = &shard.config.transactions;
+    let pause = settings
+        .add_partitions_backoff
+        .min(settings.add_partitions_wait_max);
+    let version = TransactionVersion::of_request(version, BATCHED_SINCE);
+    Ok(TxnCoordinatorRequest::AddPartitions {
+        transactional_id,
+        producer,
+        partitions,
+        version,
+        wait_ms_max: if version.bumps_epoch() {
+            pause.as_millis() as i64
+        } else {
+            0
         },
-        false => TxnCoordinatorRequest::AddPartitions {
-            transactional_id,
-            producer,
-            partitions,
-        },
-    };
-    match transactions::send_request(shard, &transaction.transactional_id, requested).await {
+    })
+}
+
+fn results_of_response<'a>(
+    transaction: &AddPartitionsToTxnTransaction<'a>,
+    response: Result<TxnCoordinatorResponse, ErrorCode>,
+    version: i16,
+) -> TopicResults<'a> {
+    match response {
         Ok(TxnCoordinatorResponse::Verified(errors)) => results(transaction, |topic, index| {
             // The errors are in the order of the partitions.
             let at = errors.binary_search_by(|(of, _)| {
@@ -169,7 +219,7 @@ fn partitions_of(transaction: &AddPartitionsToTxnTransaction<'_>) -> BTreeSet<Tx
 fn results<'a>(
     transaction: &AddPartitionsToTxnTransaction<'a>,
     error: impl Fn(&str, i32) -> ErrorCode,
-) -> Vec<AddPartitionsToTxnTopicResult<'a>> {
+) -> TopicResults<'a> {
     let of_topic = |topic: &AddPartitionsToTxnTopic<'a>| {
         let result = |index: &i32| AddPartitionsToTxnPartitionResult {
             partition_index: *index,

@@ -1,4 +1,4 @@
-//! ListTransactions: returns the transactional ids that match the filters (KIP-664, KIP-994).
+//! ListTransactions: returns the transactional ids that match the filters (KIP-664, KIP-994, KIP-1152).
 
 use std::rc::Rc;
 
@@ -11,10 +11,13 @@ use protocol::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
 use protocol::topic_name::TRANSACTION_STATE;
+use security::re2_pattern;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions::Transactions;
 use crate::coordination::{call_coordinators, internal_topic};
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -27,7 +30,15 @@ pub async fn handle(
     let producers = body.producer_id_filters.iter().copied().map(ProducerId);
     let states = body.state_filters.iter().map(AsRef::as_ref);
     let (filter, unknown) = ListTransactionsFilter::new(producers, states, body.duration_filter);
-    let response = match list(&shard, &authorizer, &filter).await {
+    let pattern = body.transactional_id_pattern.as_deref();
+    let listed = match (list(&shard, &authorizer, &filter).await, pattern) {
+        (Ok(all), Some(pattern)) if !pattern.is_empty() => {
+            let pattern = pattern.to_owned();
+            ring::compute(move || matching(all, &pattern)).await
+        }
+        (listed, _) => listed,
+    };
+    let response = match listed {
         Ok(transaction_states) => ListTransactionsResponse {
             unknown_state_filters: unknown.into_iter().map(Into::into).collect(),
             transaction_states,
@@ -39,6 +50,26 @@ pub async fn handle(
         },
     };
     request.respond(&response, ListTransactionsResponse::encode)
+}
+
+/// Keeps the transactions whose id matches `pattern` as a whole. That may take long.
+fn matching(
+    mut transactions: Vec<TransactionState<'static>>,
+    pattern: &str,
+) -> Result<Vec<TransactionState<'static>>, ErrorCode> {
+    static LINES: LineLimit = LineLimit::few();
+    let compiled = re2_pattern::whole(pattern).map_err(|cause| {
+        if let Some(more) = LINES.due(pattern) {
+            tracing::info!(
+                pattern = %Quoted(pattern),
+                cause = %Quoted(&cause),
+                "refused to list the transactional ids of an invalid pattern{more}"
+            );
+        }
+        ErrorCode::InvalidRegularExpression
+    })?;
+    transactions.retain(|it| compiled.is_match(&it.transactional_id));
+    Ok(transactions)
 }
 
 async fn list(

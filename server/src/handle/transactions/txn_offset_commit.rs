@@ -8,6 +8,7 @@ use std::rc::Rc;
 use coordinator::group::request::{
     GroupCoordinatorRequest, GroupCoordinatorResponse, TxnOffsetCommitWithSizeLimit,
 };
+use coordinator::transaction::TransactionVersion;
 use protocol::error::ErrorCode;
 use protocol::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
@@ -28,6 +29,9 @@ const LOADING_KNOWN_SINCE: i16 = 2;
 
 /// The first version that supports TRANSACTION_ABORTABLE.
 const ABORTABLE_SINCE: i16 = 4;
+
+/// The first version that adds the group's partition to the transaction.
+const ADDS_SINCE: i16 = 5;
 
 /// The error codes of the response, by topic and partition.
 type PartitionErrorsByTopic = BTreeMap<String, Vec<(i32, ErrorCode)>>;
@@ -77,6 +81,7 @@ pub async fn handle(
             transactional_id: requested.transactional_id.as_ref().into(),
             producer: txn_producer(requested.producer_id, requested.producer_epoch),
             supports_abortable: request.version() >= ABORTABLE_SINCE,
+            version: TransactionVersion::of_request(request.version(), ADDS_SINCE),
         };
         let topics = requested.topics.iter();
         let partitions = topics.map(|topic| topic.partitions.len()).sum();

@@ -1,9 +1,10 @@
 //! WriteTxnMarkers: writes transaction markers to partitions of this node, for another coordinator
-//! or for a tool that aborts a hanging transaction (KIP-98, KIP-664).
+//! or for a tool that aborts a hanging transaction (KIP-98, KIP-664, KIP-1228).
 
 use std::collections::HashMap;
 use std::rc::Rc;
 
+use coordinator::transaction::TransactionVersion;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
@@ -117,5 +118,6 @@ fn marker_of(requested: &WritableTxnMarker<'_>) -> TxnMarker {
             false => TransactionResult::Abort,
         },
         coordinator_epoch: requested.coordinator_epoch,
+        version: TransactionVersion::of_level(requested.transaction_version.into()),
     }
 }

@@ -215,6 +215,7 @@ fn a_broker_registers_is_unfenced_and_hands_over() {
         chiplog_min_insync_replicas: 2,
         chiplog_compares_logs: true,
         chiplog_log_ends: Vec::new(),
+        ..Default::default()
     };
     assert_eq!(controller.heartbeats.last(), Some(&expected));
 }
@@ -245,15 +246,15 @@ fn an_unreachable_controller_is_named_with_its_address_and_key() {
 fn each_feature_in_the_way_is_named() {
     let error = fatal_error(ScriptedKraftController {
         features: vec![
-            ("metadata.version", 30),
+            ("metadata.version", 33),
             ("kraft.version", 1),
-            ("group.version", 1),
+            ("share.version", 1),
         ],
         registration_errors: vec![ErrorCode::UnsupportedVersion],
         ..Default::default()
     });
-    let expected = "features: group.version is 1, and the broker supports only 0; metadata.version is \
-                    30, and the broker supports 7 (3.3-IV3) to 21 (3.9-IV0).";
+    let expected = "features: metadata.version is 33, and the broker supports 7 (3.3-IV3) to 30 (4.3-IV0); \
+                    share.version is 1, and the broker supports only 0.";
     assert!(error.contains(expected), "{error}");
 }
 

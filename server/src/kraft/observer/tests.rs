@@ -58,7 +58,8 @@ fn open(at: &Path) -> (KraftMetadataLogCopy, RaftQuorumState, RaftLogSummary) {
 /// A batch for each record, as a leader sends them.
 fn fetched(first: i64, epoch: i32, records: &[MetadataRecord]) -> Bytes {
     let of_record = |(offset, record): (i64, &MetadataRecord)| {
-        let mut batch = batches::in_batches(std::slice::from_ref(record), LeaderEpoch(epoch), 1);
+        let mut batch =
+            batches::in_batches(std::slice::from_ref(record), 21, LeaderEpoch(epoch), 1);
         batch[..8].copy_from_slice(&offset.to_be_bytes());
         batch
     };
@@ -177,20 +178,20 @@ fn a_record_of_a_later_release_is_explained_by_the_features() {
             feature_level,
         })
     };
-    let features = [feature(METADATA_VERSION, 30), feature("group.version", 1)];
+    let features = [feature(METADATA_VERSION, 33), feature("share.version", 2)];
     copy.append(fetched(0, 1, &features)).unwrap();
     let mut batch = BatchBuilder::new(BatchOptions {
         base_offset: Offset(2),
         ..batches::in_epoch(LeaderEpoch(1))
     });
     batch.append(&NewRecord {
-        // ClearElrRecord in version 0, for all topics.
-        value: Some(&[1, 28, 0, 1, 0]),
+        // UnregisterControllerRecord of Kafka 4.4.
+        value: Some(&[1, 29, 0, 0, 0, 0, 1, 0]),
         ..NewRecord::default()
     });
     copy.append(batch.finish().into()).unwrap();
     let error = KraftObserverError::from(copy.commit(Offset(3)).err().unwrap()).to_string();
-    for expected in ["metadata.version is 30", "group.version is 1"] {
+    for expected in ["metadata.version is 33", "share.version is 2"] {
         assert!(error.contains(expected), "{error}");
     }
 }

@@ -62,7 +62,9 @@ impl KraftVoterConnections {
                 encode,
             );
             let result = sent.await.map_err(|error| match error {
-                KraftQuorumRequestError::UnsupportedVersion(_) if api == ApiKey::Vote => {
+                KraftQuorumRequestError::UnsupportedVersion(_)
+                    if matches!(api, ApiKey::Vote | ApiKey::UpdateRaftVoter) =>
+                {
                     RaftRequestFailure::UnsupportedVersion
                 }
                 error => this.report(&key.0, &error),

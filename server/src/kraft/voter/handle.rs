@@ -11,7 +11,7 @@ use engine::metadata_log_files::snapshot::MetadataSnapshotId;
 use protocol::ids::Offset;
 use raft::{
     RaftAppendError, RaftReplica, RaftRequest, RaftRequestFailure, RaftResponse,
-    RaftResponseContent, RaftVoterChange, RaftVoterChangeError,
+    RaftResponseContent, RaftVoterChange, RaftVoterChangeError, RaftVoterEntry,
 };
 use ring::event::{LocalNotify, OneshotSender, oneshot};
 
@@ -107,6 +107,23 @@ impl KraftVoterHandle {
     ) -> Option<Result<(), RaftVoterChangeError>> {
         self.call(|done| KraftVoterEvent::ChangeVoters(change, done))
             .await
+    }
+
+    /// Returns when the record with the new voter is appended, or the change has failed.
+    pub async fn begin_adding(
+        &self,
+        entry: RaftVoterEntry,
+    ) -> Option<Result<(), RaftVoterChangeError>> {
+        let (key, (done, result)) = (entry.key, oneshot());
+        self.push(KraftVoterEvent::ChangeVoters(
+            RaftVoterChange::Add(entry),
+            done,
+        ));
+        let is_added = self.inspect(move |raft| raft.voters().iter().any(|it| it.key == key));
+        match is_added.await? {
+            true => Some(Ok(())),
+            false => result.await,
+        }
     }
 
     /// Reads the state of the node between two events.

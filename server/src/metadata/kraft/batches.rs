@@ -17,10 +17,16 @@ const BATCH_BYTES_MAX: usize = 8 << 20;
 /// The number of records in a batch of a snapshot.
 const SNAPSHOT_BATCH_RECORDS_MAX: usize = 1024;
 
-/// Encodes records in batches of up to `records_max`. The log assigns the offsets.
-pub fn in_batches(records: &[MetadataRecord], epoch: LeaderEpoch, records_max: usize) -> Vec<u8> {
+/// Encodes records in batches of up to `records_max`, at a level of metadata.version. The log assigns the offsets.
+pub fn in_batches(
+    records: &[MetadataRecord],
+    level: i16,
+    epoch: LeaderEpoch,
+    records_max: usize,
+) -> Vec<u8> {
     let timestamp = clock::now_ms();
-    let batch = |records| data_batch(records, record_codec::encode, timestamp, in_epoch(epoch));
+    let encode = |record: &MetadataRecord| record_codec::encode_at_level(record, level);
+    let batch = |records| data_batch(records, encode, timestamp, in_epoch(epoch));
     records.chunks(records_max).flat_map(batch).collect()
 }
 

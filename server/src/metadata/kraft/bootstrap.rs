@@ -1,17 +1,24 @@
 //! Reads the records that `kafka-storage format` has left for a new cluster, in the file `bootstrap.checkpoint` beside
-//! the metadata log: levels of features, and SCRAM credentials (KIP-900). A standalone node chooses the levels itself.
+//! the metadata log: levels of features, and SCRAM credentials (KIP-900).
 
 use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
+use controller::features::level_max;
+use controller::image::METADATA_VERSION;
+use controller::release_levels::{KAFKA_FEATURES, first_features};
+use controller::standalone_bootstrap::{
+    METADATA_VERSION_LEVEL_DEFAULT, METADATA_VERSION_LEVEL_MAX,
+};
 use controller::{MetadataRecord, record_codec};
 use engine::directory::format::BOOTSTRAP_CHECKPOINT;
 use engine::metadata_log_files::snapshot;
 use protocol::batch::BatchView;
 
-/// The credentials for the metadata log in `log_directory`; none if the file is missing or cannot be read. Blocking.
-pub fn credentials(log_directory: &Path) -> Vec<MetadataRecord> {
+/// The levels and credentials with which a standalone node begins the metadata log in `log_directory`. If the file is
+/// missing or cannot be read, they are the defaults of `level`. Blocking.
+pub fn of_standalone(log_directory: &Path, level: i16) -> Vec<MetadataRecord> {
     let mut credentials = records(log_directory).unwrap_or_else(|(file, cause)| {
         tracing::warn!(
             file = %file.display(),
@@ -20,13 +27,41 @@ pub fn credentials(log_directory: &Path) -> Vec<MetadataRecord> {
         );
         Vec::new()
     });
+    let mut first = features(&credentials, level);
     credentials.retain(|record| matches!(record, MetadataRecord::UserScramCredential(_)));
     if !credentials.is_empty() {
         let file = log_directory.with_file_name(BOOTSTRAP_CHECKPOINT);
         let (file, credentials) = (file.display(), credentials.len());
         tracing::info!(%file, credentials, "the new cluster begins with SCRAM credentials");
     }
-    credentials
+    first.extend(credentials);
+    first
+}
+
+/// The formatted levels as far as the node supports them, and never less than those of Kafka 3.9.
+fn features(formatted: &[MetadataRecord], level_without_file: i16) -> Vec<MetadataRecord> {
+    let level_of = |name: &str| {
+        formatted.iter().find_map(|record| match record {
+            MetadataRecord::FeatureLevel(it) if it.name == name => Some(it.feature_level),
+            _ => None,
+        })
+    };
+    let Some(level) = level_of(METADATA_VERSION) else {
+        return first_features(level_without_file, &[]);
+    };
+    let chosen = KAFKA_FEATURES.map(|(name, ..)| (name, level_of(name).unwrap_or(0)));
+    for (feature, level) in chosen.into_iter().chain([(METADATA_VERSION, level)]) {
+        let max = level_max(feature);
+        if level > max {
+            tracing::warn!(
+                "the directory is formatted with {feature}={level}; the new cluster gets {max}, the highest that chiplog supports"
+            );
+        }
+    }
+    first_features(
+        level.clamp(METADATA_VERSION_LEVEL_DEFAULT, METADATA_VERSION_LEVEL_MAX),
+        &chosen,
+    )
 }
 
 /// All records of the file; none if it is missing. The error has its path and the cause. Blocking.

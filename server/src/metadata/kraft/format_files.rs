@@ -1,7 +1,5 @@
 //! Encodes the two files in the format of a snapshot that `chiplog storage format` writes.
 
-use controller::image::METADATA_VERSION;
-use controller::record::FeatureLevelRecord;
 use controller::{MetadataImage, MetadataRecord};
 use protocol::ids::{LeaderEpoch, TimestampMs};
 use protocol::records::raft::VotersRecord;
@@ -14,13 +12,10 @@ use crate::metadata::kraft::replay::KraftVersionAndVoters;
 
 /// The content of `bootstrap.checkpoint`: the records with which the first leader of a quorum begins its log.
 pub fn encode_bootstrap_checkpoint(
-    metadata_version_level: i16,
+    features: &[MetadataRecord],
     credentials: &BootstrapScramCredentials,
 ) -> Vec<u8> {
-    let mut records = vec![MetadataRecord::FeatureLevel(FeatureLevelRecord {
-        name: METADATA_VERSION.into(),
-        feature_level: metadata_version_level,
-    })];
+    let mut records = features.to_vec();
     records.extend(credentials.records(&MetadataImage::new("")));
     let kraft = KraftVersionAndVoters {
         level: 0,

@@ -12,7 +12,9 @@ use bytes::Bytes;
 use config::MetadataLogSettings;
 use controller::image::{METADATA_VERSION, TransactionalMetadataImageReplayer};
 use controller::kraft_control::activation;
-use controller::standalone_bootstrap::StandaloneBrokerRegistration;
+use controller::standalone_bootstrap::{
+    METADATA_VERSION_LEVEL_DEFAULT, StandaloneBrokerRegistration,
+};
 use controller::{ApiError, MetadataImage, MetadataRecord};
 use engine::LogFlushScope;
 use engine::append::{AppendError, AppendOrigin, AppendRequest};
@@ -48,6 +50,8 @@ pub struct KraftMetadataLog {
     /// The epoch in which this node leads; before it registers, the epoch of the last record.
     epoch: LeaderEpoch,
     snapshots: MetadataSnapshotGenerator,
+    /// The metadata.version with which `register` begins an empty log in a directory that was not formatted.
+    pub level_of_new_cluster: i16,
 }
 
 impl KraftMetadataLog {
@@ -66,6 +70,7 @@ impl KraftMetadataLog {
             kraft: replayed.kraft,
             epoch: replayed.last_epoch,
             snapshots,
+            level_of_new_cluster: METADATA_VERSION_LEVEL_DEFAULT,
         })
     }
 
@@ -180,7 +185,7 @@ impl MetadataStore for KraftMetadataLog {
                     ring::compute(move || with_records(loader, &records)).await
                 }
             };
-            let batch = in_batches(records, self.epoch, usize::MAX);
+            let batch = in_batches(records, level_of(&loader), self.epoch, usize::MAX);
             let bytes = batch.len() as u64;
             self.append(batch).await?;
             self.snapshots.committed(bytes, clock::now_ms());
@@ -214,8 +219,8 @@ impl StandaloneMetadataStore for KraftMetadataLog {
         registration: StandaloneBrokerRegistration,
     ) -> Result<(), MetadataStoreStartupError> {
         let log = self.log.get_mut().as_mut().expect("it is not closed yet");
-        let credentials = match self.loader.get_mut().image().feature(METADATA_VERSION) {
-            None => bootstrap::credentials(log.directory()),
+        let first = match self.loader.get_mut().image().feature(METADATA_VERSION) {
+            None => bootstrap::of_standalone(log.directory(), self.level_of_new_cluster),
             Some(_) => Vec::new(),
         };
         let (epoch, leader_change) =
@@ -226,7 +231,7 @@ impl StandaloneMetadataStore for KraftMetadataLog {
             let _ = self.write_blocking(&[activation::abort_transaction()])?;
         }
         let log_end = self.quorum_end().map_or(Offset::ZERO, |(_, end)| end);
-        let records = quorum::start_records(&self.image(), log_end, registration, credentials);
+        let records = quorum::start_records(&self.image(), log_end, registration, first);
         let _ = self.write_blocking(&records)?;
         Ok(())
     }
@@ -235,12 +240,26 @@ impl StandaloneMetadataStore for KraftMetadataLog {
         &mut self,
         records: &[MetadataRecord],
     ) -> Result<MetadataWriteOutcome, MetadataStoreStartupError> {
-        self.append_blocking(in_batches(records, self.epoch, START_BATCH_RECORDS_MAX))?;
+        let mut loader = self.loader.get_mut().clone();
         for record in records {
-            self.loader.get_mut().apply(record)?;
+            loader.apply(record)?;
         }
+        let level = level_of(&loader);
+        self.append_blocking(in_batches(
+            records,
+            level,
+            self.epoch,
+            START_BATCH_RECORDS_MAX,
+        ))?;
+        *self.loader.get_mut() = loader;
         Ok(MetadataWriteOutcome::Stored)
     }
+}
+
+/// The level of metadata.version in whose format the records are written that have led to this image.
+fn level_of(loader: &TransactionalMetadataImageReplayer) -> i16 {
+    let level = loader.image().feature(METADATA_VERSION);
+    level.unwrap_or(METADATA_VERSION_LEVEL_DEFAULT)
 }
 
 fn with_records(

@@ -62,15 +62,15 @@ pub fn begin_epoch(
     Ok((epoch, leader_change(node, epoch)))
 }
 
-/// Returns the node's registration, preceded in a new log by the first records, with `credentials`
+/// Returns the node's registration, preceded in a new log by the first records, with `bootstrap`
 /// inside their transaction.
 pub fn start_records(
     image: &MetadataImage,
     log_end: Offset,
     mut registration: StandaloneBrokerRegistration,
-    credentials: Vec<MetadataRecord>,
+    bootstrap: Vec<MetadataRecord>,
 ) -> Vec<MetadataRecord> {
-    let mut records = activation::first_records(image, &credentials);
+    let mut records = activation::first_records(image, &bootstrap);
     if !replica_directories::are_recorded(image) {
         registration.log_dirs.clear();
     }

@@ -1,6 +1,8 @@
 //! Adds chiplog's own tagged fields to Kafka's schemas. Kafka skips tags that it does not know, and numbers its own
 //! from 0, so these begin at 10,000. docs/on_disk_format.md describes them.
 
+use serde_json::Value;
+
 const OF_PARTITION: &str = r#"
     { "name": "ChiplogEligible", "type": "[]int32", "versions": "0+", "nullableVersions": "0+", "default": "null",
       "taggedVersions": "0+", "tag": 10000 },
@@ -23,20 +25,16 @@ const OF_HEARTBEAT: &str = r#"
         { "name": "EndOffset", "type": "int64", "versions": "0+" }
     ]}"#;
 
-/// The text of the schema at `path`, with chiplog's fields after Kafka's.
-pub fn added_to(path: &str, text: &str) -> String {
-    let fields: &[&str] = match path.rsplit('/').next() {
-        Some("PartitionRecord.json" | "PartitionChangeRecord.json") => &[OF_PARTITION],
-        Some("RegisterBrokerRecord.json" | "BrokerRegistrationRequest.json") => {
-            &[OF_BROKER, OF_COMPARISON]
-        }
-        Some("BrokerHeartbeatRequest.json") => &[OF_BROKER, OF_HEARTBEAT, OF_COMPARISON],
-        _ => &[],
+/// Adds chiplog's fields after Kafka's.
+pub fn add_to(schema: &mut Value) {
+    let own: &[&str] = match schema["name"].as_str() {
+        Some("PartitionRecord" | "PartitionChangeRecord") => &[OF_PARTITION],
+        Some("RegisterBrokerRecord" | "BrokerRegistrationRequest") => &[OF_BROKER, OF_COMPARISON],
+        Some("BrokerHeartbeatRequest") => &[OF_BROKER, OF_HEARTBEAT, OF_COMPARISON],
+        _ => return,
     };
-    let mut text = text.to_owned();
-    for field in fields {
-        let end = text.rfind(']').expect("a schema ends with its fields");
-        text.insert_str(end, &format!(",{field}"));
-    }
-    text
+    let own: Vec<Value> =
+        serde_json::from_str(&format!("[{}]", own.join(","))).expect("valid JSON");
+    let fields = schema["fields"].as_array_mut();
+    fields.expect("these schemas have fields").extend(own);
 }

@@ -61,7 +61,7 @@ impl MessageSchemaVersionRange {
         })
     }
 
-    fn parse(text: &str) -> Result<MessageSchemaVersionRange, String> {
+    pub fn parse(text: &str) -> Result<MessageSchemaVersionRange, String> {
         let number = |text: &str| {
             text.parse::<i16>()
                 .map_err(|e| format!("version {text}: {e}"))
@@ -198,8 +198,8 @@ pub struct MessageSchema {
     pub name: String,
     pub versions: MessageSchemaVersionRange,
     pub flexible: MessageSchemaVersionRange,
-    /// Whether brokers with ZooKeeper serve the API.
-    pub on_zookeeper_broker: bool,
+    /// The versions that brokers with ZooKeeper serve, which are those of Kafka 3.9.
+    pub on_zookeeper_broker: MessageSchemaVersionRange,
     /// All structs; the first one is the message itself.
     pub structs: Vec<MessageSchemaStruct>,
 }
@@ -230,10 +230,8 @@ impl MessageSchema {
     }
 }
 
-pub fn parse(text: &str) -> Result<MessageSchema, String> {
-    let json: Value =
-        serde_json::from_str(&without_comments(text)).map_err(|error| error.to_string())?;
-    let kind = match string(&json, "type")? {
+pub fn parse(json: &Value) -> Result<MessageSchema, String> {
+    let kind = match string(json, "type")? {
         "request" => MessageSchemaKind::Request,
         "response" => MessageSchemaKind::Response,
         "header" => MessageSchemaKind::Header,
@@ -246,15 +244,18 @@ pub fn parse(text: &str) -> Result<MessageSchema, String> {
         key: json["apiKey"]
             .as_i64()
             .and_then(|key| i16::try_from(key).ok()),
-        name: string(&json, "name")?.to_owned(),
-        versions: MessageSchemaVersionRange::parse(string(&json, "validVersions")?)?,
-        flexible: MessageSchemaVersionRange::parse(string(&json, "flexibleVersions")?)?,
-        on_zookeeper_broker: list(&json, "listeners").iter().any(|l| l == "zkBroker"),
+        name: string(json, "name")?.to_owned(),
+        versions: MessageSchemaVersionRange::parse(string(json, "validVersions")?)?,
+        flexible: MessageSchemaVersionRange::parse(string(json, "flexibleVersions")?)?,
+        on_zookeeper_broker: match list(json, "listeners").iter().any(|l| l == "zkBroker") {
+            true => MessageSchemaVersionRange::parse(string(json, "versionsIn39")?)?,
+            false => MessageSchemaVersionRange::NONE,
+        },
         structs: Vec::new(),
     };
     let (name, versions) = (message.name.clone(), message.versions);
-    add_struct(&mut message, &name, versions, list(&json, "fields"))?;
-    for common in list(&json, "commonStructs") {
+    add_struct(&mut message, &name, versions, list(json, "fields"))?;
+    for common in list(json, "commonStructs") {
         let name = string(common, "name")?.to_owned();
         let common_versions = versions.and(MessageSchemaVersionRange::parse(string(
             common, "versions",
@@ -278,6 +279,9 @@ fn add_struct(
     });
     for json in fields {
         let field = field(json, versions, message.flexible)?;
+        if field.plain.is_empty() && field.tagged.is_empty() {
+            continue;
+        }
         let inner = list(json, "fields");
         if let (Some(struct_name), false) = (field.ty.struct_name(), inner.is_empty()) {
             let present = versions.and(MessageSchemaVersionRange::parse(versions_text(json)?)?);
@@ -344,18 +348,18 @@ fn tag(json: &Value) -> Option<u32> {
     }
 }
 
-fn string<'a>(json: &'a Value, key: &str) -> Result<&'a str, String> {
+pub fn string<'a>(json: &'a Value, key: &str) -> Result<&'a str, String> {
     json[key]
         .as_str()
         .ok_or_else(|| format!("{key} is missing in {json}"))
 }
 
-fn list<'a>(json: &'a Value, key: &str) -> &'a [Value] {
+pub fn list<'a>(json: &'a Value, key: &str) -> &'a [Value] {
     json[key].as_array().map_or(&[], Vec::as_slice)
 }
 
 /// Removes `//` comments, except in strings.
-fn without_comments(text: &str) -> String {
+pub fn without_comments(text: &str) -> String {
     let mut kept = String::with_capacity(text.len());
     for line in text.lines() {
         let mut in_string = false;
@@ -384,7 +388,7 @@ mod tests {
     const SCHEMA: &str = r#"
         // A comment.
         { "apiKey": 7, "type": "request", "name": "KnockRequest", "listeners": ["zkBroker"],
-          "validVersions": "1-4", "flexibleVersions": "3+",  // Another.
+          "validVersions": "1-4", "versionsIn39": "1-3", "flexibleVersions": "3+",  // Another.
           "fields": [
             { "name": "DoorIDs", "type": "[]Door", "versions": "0+", "fields": [
               { "name": "Url", "type": "string", "versions": "2-3", "default": "http://x" } ] },
@@ -393,9 +397,9 @@ mod tests {
 
     #[test]
     fn a_schema_is_normalised() {
-        let message = parse(SCHEMA).unwrap();
+        let message = parse(&serde_json::from_str(&without_comments(SCHEMA)).unwrap()).unwrap();
         assert_eq!((message.key, message.api_name()), (Some(7), "Knock"));
-        assert!(message.on_zookeeper_broker);
+        assert_eq!(message.on_zookeeper_broker.high, 3);
         assert_eq!(message.flexible_from(), 3);
         let hard = &message.structs[0].fields[1];
         assert_eq!(hard.plain, MessageSchemaVersionRange { low: 2, high: 3 });

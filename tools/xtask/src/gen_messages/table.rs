@@ -117,7 +117,7 @@ pub enum ApiKey {{\n"
         write!(
             out,
             "ApiSpec {{ key: ApiKey::{0}, name: {0:?}, version_min: {1}, version_max: {2},
-flexible_from: {3}, on_zookeeper_broker: {4} }},\n",
+flexible_from: {3}, version_max_with_zookeeper: {4:?} }},\n",
             api.name,
             api.request.versions.low,
             api.request.versions.high,
@@ -125,7 +125,9 @@ flexible_from: {3}, on_zookeeper_broker: {4} }},\n",
                 i16::MAX => "i16::MAX".to_owned(),
                 from => from.to_string(),
             },
-            api.request.on_zookeeper_broker,
+            Some(api.request.on_zookeeper_broker)
+                .filter(|it| !it.is_empty())
+                .map(|it| it.high),
         )
         .unwrap();
     }

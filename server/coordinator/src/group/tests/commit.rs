@@ -51,11 +51,13 @@ fn the_last_offset_for_a_partition_is_used() {
         topics: vec![OffsetCommitRequestTopic {
             name: "t".into(),
             partitions: vec![partition(7), partition(8)],
+            ..Default::default()
         }],
         ..Default::default()
     };
     harness.ask(GroupCoordinatorRequest::Commit(Box::new(
         OffsetCommitWithSizeLimit {
+            version: 8,
             request,
             batch_bytes_max: None,
         },

@@ -74,6 +74,8 @@ fn only_the_current_producer_is_served() {
             transactional_id: id.into(),
             producer,
             partitions: partitions(&[0]),
+            version: V0,
+            wait_ms_max: 0,
         };
         assert_eq!(harness.done(request), rejected(error));
     }

@@ -16,7 +16,10 @@ impl TxnSimulation {
         {
             return; // It ends a transaction only after all its writes.
         }
-        if matches!(call, ProducerCall::Init(Some(_))) && self.rng.percent(50) {
+        // Only version 2 can tell a late end from that of the next transaction.
+        let is_new_end =
+            matches!(call, ProducerCall::End(..)) && self.clients[client].version.bumps_epoch();
+        if (is_new_end || matches!(call, ProducerCall::Init(Some(_)))) && self.rng.percent(50) {
             self.duplicate_calls.push((client, call.clone()));
         }
         let token = self.new_token();
@@ -37,10 +40,22 @@ impl TxnSimulation {
         (client, call): (usize, ProducerCall),
         request: TxnCoordinatorRequest,
     ) {
-        let tag = (client, self.clients[client].transactions);
+        let tag = self.tag_of(client, &call);
         self.in_flight.insert(token, (client, call, tag));
         let now = self.clock();
         self.call(|machine, out| machine.on_request(now, token, request, out));
+    }
+
+    /// With version 2 a transaction is known by its epoch, also in a late request.
+    fn tag_of(&self, client: usize, call: &ProducerCall) -> TransactionTag {
+        match call {
+            ProducerCall::Verify(of, _) | ProducerCall::End(of, _)
+                if self.clients[client].version.bumps_epoch() =>
+            {
+                (client, (of.id.0 as u64) << 16 | of.epoch.0 as u64)
+            }
+            _ => (client, self.clients[client].transactions),
+        }
     }
 
     /// Delivers a duplicate request, whose response is ignored.
@@ -50,7 +65,7 @@ impl TxnSimulation {
             let (client, call) = self.duplicate_calls.swap_remove(at);
             let token = self.new_token();
             let request = self.request_of(client, token, &call);
-            let request = request.expect("an initialisation is always a request");
+            let request = request.expect("only a write may need no request");
             self.submit(token, (client, call), request);
             self.note(CoverageEvent::AskedTwice);
         }
@@ -63,7 +78,7 @@ impl TxnSimulation {
         token: CoordinatorRequestId,
         call: &ProducerCall,
     ) -> Option<TxnCoordinatorRequest> {
-        let tag = (client, self.clients[client].transactions);
+        let (tag, version) = (self.tag_of(client, call), self.clients[client].version);
         let transactional_id = name(id_of(client));
         Some(match call {
             ProducerCall::Init(expected) => TxnCoordinatorRequest::InitProducerId {
@@ -75,6 +90,8 @@ impl TxnSimulation {
                 transactional_id,
                 producer: *producer,
                 partitions: indexes.iter().copied().map(topic_partition).collect(),
+                version,
+                wait_ms_max: 0,
             },
             ProducerCall::Verify(producer, index) => {
                 let partition = &mut self.partitions[*index];
@@ -83,19 +100,28 @@ impl TxnSimulation {
                     producer: *producer,
                     partition: *index,
                     incarnation: partition.incarnation,
-                    guard: partition.begin_verification(producer.id),
+                    guard: partition.begin_verification(*producer, version),
                     tag,
                 };
                 if verification.guard.is_none() {
                     // Such a partition cannot detect that its open transaction is the previous one,
                     // whose marker is pending. Only a client that violates the protocol causes
                     // this.
-                    if self.clients[client].added.contains(index) {
+                    if version.bumps_epoch() || self.clients[client].added.contains(index) {
                         self.verified.push(verification);
                     }
                     return None;
                 }
                 self.verifications.insert(token, verification);
+                if version.bumps_epoch() {
+                    return Some(TxnCoordinatorRequest::AddPartitions {
+                        transactional_id,
+                        producer: *producer,
+                        partitions: [topic_partition(*index)].into(),
+                        version,
+                        wait_ms_max: 100,
+                    });
+                }
                 TxnCoordinatorRequest::VerifyPartitions {
                     transactional_id,
                     producer: *producer,
@@ -107,6 +133,7 @@ impl TxnSimulation {
                     transactional_id,
                     producer: *producer,
                     result: *result,
+                    version,
                 }
             }
         })
@@ -144,6 +171,16 @@ impl TxnSimulation {
                     self.clients[client].begin_another();
                     self.clients[client].producer = Some(given);
                 }
+                if let ProducerCall::End(producer, result) = call {
+                    self.note(match given.id == producer.id {
+                        true => CoverageEvent::NextEpoch,
+                        false => CoverageEvent::NextProducerId,
+                    });
+                    self.report(tag, result);
+                    if waits.is_some() {
+                        self.clients[client].ended = Some((producer, result));
+                    }
+                }
                 return;
             }
             TxnCoordinatorResponse::Done | TxnCoordinatorResponse::Verified(_) => {}
@@ -153,19 +190,11 @@ impl TxnSimulation {
         }
         self.require_the_newest_producer(id, &call);
         match (call, response) {
-            (ProducerCall::End(_, result), TxnCoordinatorResponse::Done) => {
-                self.note(match result {
-                    TransactionResult::Commit => CoverageEvent::Committed,
-                    TransactionResult::Abort => CoverageEvent::Aborted,
-                });
-                let before = self.reported.insert(tag, result);
-                assert!(
-                    before.is_none_or(|before| before == result),
-                    "both results were reported"
-                );
+            (ProducerCall::End(producer, result), TxnCoordinatorResponse::Done) => {
+                self.report(tag, result);
                 if waits.is_some() {
                     self.clients[client].begin_another();
-                    self.clients[client].ended = Some(result);
+                    self.clients[client].ended = Some((producer, result));
                 }
             }
             (ProducerCall::EndOtherwise(..), TxnCoordinatorResponse::Done) => {
@@ -175,6 +204,10 @@ impl TxnSimulation {
                 if waits.is_some() {
                     self.clients[client].added.extend(added);
                 }
+            }
+            (ProducerCall::Verify(..), TxnCoordinatorResponse::Done) => {
+                self.verified
+                    .push(verification.expect("a started verification"));
             }
             (ProducerCall::Verify(..), TxnCoordinatorResponse::Verified(of)) => {
                 let verification = verification.expect("a started verification");
@@ -188,6 +221,18 @@ impl TxnSimulation {
             }
             (call, response) => panic!("{call:?} got the response {response:?}"),
         }
+    }
+
+    fn report(&mut self, tag: TransactionTag, result: TransactionResult) {
+        self.note(match result {
+            TransactionResult::Commit => CoverageEvent::Committed,
+            TransactionResult::Abort => CoverageEvent::Aborted,
+        });
+        let before = self.reported.insert(tag, result);
+        assert!(
+            before.is_none_or(|before| before == result),
+            "both results were reported"
+        );
     }
 
     pub(super) fn write_what_was_verified(&mut self) {
@@ -206,8 +251,13 @@ impl TxnSimulation {
         }
         self.note(CoverageEvent::Written);
         let newest = self.newest.get(&id);
+        // With version 2 the response to an end may overtake its markers.
+        let recorded = &self.recorded[&name(id)];
+        let is_ending = recorded.state == TransactionState::PrepareAbort
+            || recorded.state == TransactionState::PrepareCommit;
+        let is_ending = is_ending && newest == Some(&recorded.next);
         assert!(
-            newest.is_none_or(|newest| *newest == write.producer),
+            is_ending || newest.is_none_or(|newest| *newest == write.producer),
             "a producer that was replaced by {newest:?} wrote: {:?}",
             write.producer
         );

@@ -42,7 +42,7 @@ impl TxnSimulation {
     }
 
     pub(super) fn give_a_producer_id(&mut self) {
-        let Some(token) = self.producer_ids.pop_front() else {
+        let Some(effect) = self.producer_ids.pop_front() else {
             return;
         };
         let given = if self.faults && self.rng.percent(10) {
@@ -52,7 +52,15 @@ impl TxnSimulation {
             Ok(ProducerId(self.next_producer_id))
         };
         let now = self.clock();
-        self.call(|machine, out| machine.on_producer_id(now, token, given, out));
+        self.call(|machine, out| match effect {
+            TxnCoordinatorEffect::ProducerId(token) => {
+                machine.on_producer_id(now, token, given, out)
+            }
+            TxnCoordinatorEffect::NextProducerId(id) => {
+                machine.on_next_producer_id(now, id, given, out)
+            }
+            other => unreachable!("{other:?} needs no producer id"),
+        });
     }
 
     pub(super) fn complete_markers(&mut self) {
@@ -87,7 +95,7 @@ impl TxnSimulation {
         to: &TxnTopicPartition,
     ) -> ErrorCode {
         let partition = &mut self.partitions[to.partition.0 as usize];
-        let error = partition.mark(markers.producer, markers.result, markers.coordinator_epoch);
+        let error = partition.mark(markers);
         let of_its_own = markers.coordinator_epoch.0 == self.coordinator_epoch;
         let settled = matches!(error, ErrorCode::None | ErrorCode::UnknownTopicOrPartition);
         assert!(

@@ -28,6 +28,11 @@ impl TxnSimulation {
         self.wall_ahead_ms = self.rng.one_of(&ahead_ms);
     }
 
+    pub(super) fn change_level(&mut self) {
+        self.note(CoverageEvent::LevelChanged);
+        self.level = TransactionVersion::of_level(self.rng.below(3) as i16);
+    }
+
     /// Unloads the partition and loads it again.
     pub(super) fn unload(&mut self) {
         self.note(CoverageEvent::Unload);

@@ -42,7 +42,11 @@ impl TxnSimulation {
             }
             if before.state == TransactionState::Ongoing && before.producer != after.producer {
                 let taken = after.producer.epoch.0 - before.producer.epoch.0;
-                assert_eq!(taken, 1, "{id} is fenced with one epoch: {after:?}");
+                // A fence that has failed below level 2 has used an epoch too.
+                assert!(
+                    taken == 1 || (taken == 2 && self.has_version_2),
+                    "{id} is fenced with one epoch: {after:?}"
+                );
                 self.fenced.push((id.clone(), before.producer));
             }
         }
@@ -70,6 +74,7 @@ impl TxnSimulation {
         call: &ProducerCall,
         given: ProducerIdAndEpoch,
     ) {
+        assert_ne!(given.epoch.0, i16::MAX, "the last epoch is for markers");
         let before = self.newest.insert(id, given);
         if let Some(before) = before {
             if given.id != before.id {
@@ -77,19 +82,23 @@ impl TxnSimulation {
             }
             let newer =
                 given.id > before.id || (given.id == before.id && given.epoch > before.epoch);
-            let again = given == before && matches!(call, ProducerCall::Init(Some(_)));
+            let again = given == before && !matches!(call, ProducerCall::Init(None));
             assert!(newer || again, "{call:?} got {given:?} after {before:?}");
             // A producer that continues must be the newest one, not a fenced one.
             if let ProducerCall::Init(Some(expected)) = call {
-                let is_fenced = self.fenced.contains(&(name(id), *expected));
+                let is_fenced = self.fenced.contains(&(name(id), *expected)) && !self.has_version_2;
                 assert!(
                     again || (before == *expected && !is_fenced),
                     "{expected:?} was replaced by {before:?}, and goes on as {given:?}"
                 );
             }
         }
+        assert!(
+            !matches!(call, ProducerCall::EndOtherwise(..)),
+            "both results were reported"
+        );
         let recorded = &self.recorded[&name(id)];
-        assert_eq!(recorded.producer, given, "what is given is recorded");
+        assert_eq!(recorded.next, given, "what is given is recorded");
     }
 
     /// Checks that a fenced producer is not served.
@@ -101,8 +110,13 @@ impl TxnSimulation {
             | ProducerCall::End(producer, _)
             | ProducerCall::EndOtherwise(producer, _) => producer,
         };
+        // At level 2 the epoch changes when the abort's append has ended. A verification does not wait for that.
+        let is_aborting = self.has_version_2
+            && matches!(call, ProducerCall::Verify(..))
+            && self.recorded.get(&name(id)).map(|it| it.state)
+                == Some(TransactionState::PrepareAbort);
         assert!(
-            !self.fenced.contains(&(name(id), *producer)),
+            is_aborting || !self.fenced.contains(&(name(id), *producer)),
             "a fenced producer was served: {call:?}"
         );
         let newest = self.newest.get(&id);
@@ -180,13 +194,19 @@ impl TxnSimulation {
 }
 
 fn recorded(bytes: &[u8]) -> RecordedTxnMetadata {
-    let value = TransactionLogValue::decode(&mut WireDecoder::new(&bytes[2..]), 0).unwrap();
+    let version = bytes[1].into();
+    let value = TransactionLogValue::decode(&mut WireDecoder::new(&bytes[2..]), version).unwrap();
+    let producer = |id: i64, epoch: i16| ProducerIdAndEpoch {
+        id: id.into(),
+        epoch: epoch.into(),
+    };
     let topics = value.transaction_partitions.into_iter().flatten();
     let indexes = topics.flat_map(|topic| topic.partition_ids);
     RecordedTxnMetadata {
-        producer: ProducerIdAndEpoch {
-            id: value.producer_id.into(),
-            epoch: value.producer_epoch.into(),
+        producer: producer(value.producer_id, value.producer_epoch),
+        next: match value.next_producer_id {
+            -1 => producer(value.producer_id, value.producer_epoch),
+            next => producer(next, 0),
         },
         state: TransactionState::of_id(value.transaction_status).unwrap(),
         partitions: indexes

@@ -78,7 +78,7 @@ pub(super) async fn alter(
     results
 }
 
-/// The controller validates the settings of topics and subscriptions itself, and its release may know more of them.
+/// The controller validates the settings of topics, groups and subscriptions itself, and its release may know more of them.
 fn validate(shard: &Shard, resource: &ResourceConfigChanges) -> Result<(), ApiError> {
     let count = match &resource.changes {
         FullOrIncrementalConfigs::Whole(all) => all.len(),
@@ -91,6 +91,7 @@ fn validate(shard: &Shard, resource: &ResourceConfigChanges) -> Result<(), ApiEr
     }
     match ConfigResourceType::from_wire(resource.kind) {
         Some(ConfigResourceType::Topic | ConfigResourceType::ClientMetrics) => Ok(()),
+        Some(ConfigResourceType::Group) if shard.node.zk_broker().is_none() => Ok(()),
         _ => decide(&shard.node, &shard.image(), resource).map(drop),
     }
 }

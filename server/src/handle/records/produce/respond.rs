@@ -3,8 +3,10 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use controller::image::MetadataImage;
 use engine::append::RecordError;
 use protocol::error::{ErrorCode, ResponseErrorCodeCounts};
+use protocol::ids::Uuid;
 use protocol::messages::produce::in_frame::{ProduceRequest, TopicProduceData};
 use protocol::messages::produce::{
     BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceResponse,
@@ -24,8 +26,9 @@ type ResponseStep<'a> = Step<TopicProduceData<'a>, (PartitionProduceData<'a>, Ap
 /// A response that has the outcomes of some partitions.
 pub struct Response<'a> {
     request: &'a ApiRequest,
-    /// The topic of the next partitions.
-    topic: Cow<'a, str>,
+    image: &'a MetadataImage,
+    /// The topic of the next partitions: its name or its id.
+    topic: (Cow<'a, str>, Uuid),
     body: Body,
 }
 
@@ -36,7 +39,11 @@ enum Body {
 }
 
 impl<'a> Response<'a> {
-    pub fn begin(request: &'a ApiRequest, asked: &ProduceRequest<'_>) -> Self {
+    pub fn begin(
+        request: &'a ApiRequest,
+        image: &'a MetadataImage,
+        asked: &ProduceRequest<'_>,
+    ) -> Self {
         let body = if asked.acks == 0 {
             Body::Omitted(ResponseErrorCodeCounts::default())
         } else {
@@ -47,21 +54,22 @@ impl<'a> Response<'a> {
         };
         Response {
             request,
-            topic: Cow::Borrowed(""),
+            image,
+            topic: (Cow::Borrowed(""), Uuid::ZERO),
             body,
         }
     }
 
     pub fn add(&mut self, step: ResponseStep<'a>) {
         match &step {
-            Step::Topic(topic) => self.topic = topic.name.clone(),
+            Step::Topic(topic) => self.topic = (topic.name.clone(), topic.topic_id),
             Step::Partition((part, outcome)) => {
                 let waited = Duration::from_micros(outcome.remote_time_us.into());
                 self.request.metrics.on_partition_waited(waited);
                 if outcome.error != ErrorCode::None {
                     // No write has read the clock, whose latest reading ends the request's local time.
                     ring::timer::read_clock();
-                    log_rejection(self.request, &self.topic, part.index, outcome);
+                    log_rejection(self.request, &self.topic_name(), part.index, outcome);
                 }
             }
             Step::End => {}
@@ -94,6 +102,16 @@ impl<'a> Response<'a> {
             error.name()
         )))
     }
+
+    /// The name of the present topic, or its id if that is unknown.
+    fn topic_name(&self) -> Cow<'_, str> {
+        let (name, id) = &self.topic;
+        match self.image.topic_by_id(*id) {
+            _ if id.is_zero() => Cow::Borrowed(name),
+            Some(known) => Cow::Borrowed(&known.name),
+            None => Cow::Owned(id.to_string()),
+        }
+    }
 }
 
 fn log_rejection(request: &ApiRequest, topic: &str, partition: i32, outcome: &AppendOutcome) {
@@ -124,6 +142,7 @@ fn write(step: ResponseStep<'_>, encoder: &mut WireEncoder, version: i16) {
         Step::Topic(topic) => {
             let response = TopicProduceResponse {
                 name: topic.name,
+                topic_id: topic.topic_id,
                 ..Default::default()
             };
             response.begin_partition_responses(encoder, version, topic.partition_data.len());

@@ -1,0 +1,64 @@
+//! The levels that features have by default in Kafka's releases (KIP-1022), and those of a new cluster.
+
+use crate::features::level_max;
+use crate::image::{
+    ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, TRANSACTION_VERSION,
+};
+use crate::record::{MetadataRecord, feature_record};
+
+/// Each feature of Kafka 4.3 with its highest level, and the level of metadata.version from which that is its default.
+pub const KAFKA_FEATURES: [(&str, i16, i16); 6] = [
+    (KRAFT_VERSION, 1, 21),
+    (TRANSACTION_VERSION, 2, 24),
+    (GROUP_VERSION, 1, 22),
+    (ELR_VERSION, 1, 26),
+    ("share.version", 1, 28),
+    ("streams.version", 1, 29),
+];
+
+/// Kafka's levels of the other features at this level of metadata.version.
+pub fn default_levels(metadata_level: i16) -> impl Iterator<Item = (&'static str, i16)> {
+    KAFKA_FEATURES
+        .into_iter()
+        .map(move |(name, level, since)| (name, if metadata_level < since { 0 } else { level }))
+}
+
+/// The records that begin a cluster with this level of metadata.version. The other features have the `chosen` level or
+/// Kafka's default, as far as a node supports it. kraft.version has no record.
+pub fn first_features(metadata_level: i16, chosen: &[(&str, i16)]) -> Vec<MetadataRecord> {
+    let mut levels = Vec::from_iter(default_levels(metadata_level).map(|(name, default)| {
+        let chosen = chosen.iter().rfind(|it| it.0 == name);
+        (name, chosen.map_or(default, |it| it.1).min(level_max(name)))
+    }));
+    levels.retain(|(name, level)| *level > 0 && *name != KRAFT_VERSION);
+    levels.sort_unstable();
+    levels.insert(0, (METADATA_VERSION, metadata_level));
+    let records = levels
+        .into_iter()
+        .map(|(name, level)| feature_record(name, level));
+    records.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_cluster_has_the_defaults_that_are_supported() {
+        assert_eq!(
+            first_features(21, &[]),
+            [feature_record(METADATA_VERSION, 21)]
+        );
+        let records = first_features(30, &[(GROUP_VERSION, 0)]);
+        assert_eq!(records[0], feature_record(METADATA_VERSION, 30));
+        for (name, level) in default_levels(30) {
+            let is_expected =
+                level_max(name) == level && ![GROUP_VERSION, KRAFT_VERSION].contains(&name);
+            assert_eq!(
+                records.contains(&feature_record(name, level)),
+                is_expected,
+                "{name}"
+            );
+        }
+    }
+}

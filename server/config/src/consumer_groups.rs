@@ -1,0 +1,89 @@
+//! The settings of consumer groups (KIP-848). Only Kafka 4 has such groups, so its defaults apply to the keys that are not set.
+
+use controller::image::ConfigOverrides;
+
+use super::ValidatedConfigValues;
+
+const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
+const POLICY: &str = "group.consumer.migration.policy";
+
+/// The keys `group.consumer.*`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsumerGroupSettings {
+    /// Whether `group.coordinator.rebalance.protocols` allows them.
+    pub is_enabled: bool,
+    /// `group.consumer.max.size`.
+    pub members_max: usize,
+    /// `group.consumer.assignors`, as names or classes.
+    pub assignors: Vec<String>,
+    /// By `group.consumer.migration.policy`.
+    pub may_upgrade: bool,
+    /// By the same key.
+    pub may_downgrade: bool,
+    /// `group.consumer.regex.refresh.interval.ms`.
+    pub expression_refresh_ms: i64,
+    /// `group.consumer.session.timeout.ms`.
+    pub session_timeout: GroupDuration,
+    /// `group.consumer.heartbeat.interval.ms`.
+    pub heartbeat_interval: GroupDuration,
+    /// `group.consumer.assignment.interval.ms`.
+    pub assignment_interval: GroupDuration,
+}
+
+/// A number of milliseconds that a group can override within the broker's bounds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupDuration {
+    /// The group's key.
+    key: String,
+    default: i32,
+    min: i32,
+    max: i32,
+}
+
+impl ConsumerGroupSettings {
+    pub(super) fn of(values: &ValidatedConfigValues) -> Self {
+        let policy = values.text(POLICY).filter(|_| values.is_given(POLICY));
+        let allows = |direction: &str| {
+            let is_named = |it: &String| {
+                it.eq_ignore_ascii_case(direction) || it.eq_ignore_ascii_case("bidirectional")
+            };
+            policy.as_ref().is_none_or(is_named)
+        };
+        Self {
+            is_enabled: !values.is_given(PROTOCOLS)
+                || values
+                    .words(PROTOCOLS)
+                    .iter()
+                    .any(|it| it.eq_ignore_ascii_case("consumer")),
+            members_max: values.count("group.consumer.max.size"),
+            assignors: values.words("group.consumer.assignors"),
+            may_upgrade: allows("upgrade"),
+            may_downgrade: allows("downgrade"),
+            expression_refresh_ms: values.whole("group.consumer.regex.refresh.interval.ms"),
+            session_timeout: GroupDuration::of(values, "session.timeout.ms"),
+            heartbeat_interval: GroupDuration::of(values, "heartbeat.interval.ms"),
+            assignment_interval: GroupDuration::of(values, "assignment.interval.ms"),
+        }
+    }
+}
+
+impl GroupDuration {
+    fn of(values: &ValidatedConfigValues, name: &str) -> Self {
+        let [default, min, max] = ["", "min.", "max."]
+            .map(|bound| values.whole(&format!("group.consumer.{bound}{name}")) as i32);
+        Self {
+            key: format!("consumer.{name}"),
+            default,
+            min,
+            max,
+        }
+    }
+
+    /// The value for a group with these settings. One that was stored under other bounds is clamped.
+    pub fn ms(&self, overrides: &ConfigOverrides) -> i32 {
+        let own = overrides
+            .get(&self.key)
+            .and_then(|it| it.trim().parse::<i32>().ok());
+        own.map_or(self.default, |it| it.max(self.min).min(self.max))
+    }
+}

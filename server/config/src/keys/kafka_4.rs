@@ -1,0 +1,107 @@
+//! The keys that Kafka 4.3 has added and that have no effect here, and the defaults that it has changed.
+
+/// Sorted. Only their names are known, so their values are neither checked nor shown.
+const UNUSED: &[&str] = &[
+    "controller.performance.always.log.threshold.ms",
+    "controller.performance.sample.period.ms",
+    "controller.quorum.fetch.max.bytes",
+    "controller.quorum.fetch.snapshot.max.bytes",
+    "follower.fetch.last.tiered.offset.enable",
+    "group.coordinator.background.threads",
+    "group.coordinator.cached.buffer.max.bytes",
+    "group.share.assignment.interval.ms",
+    "group.share.assignors",
+    "group.share.initialize.retry.interval.ms",
+    "group.share.max.assignment.interval.ms",
+    "group.share.max.delivery.count.limit",
+    "group.share.max.partition.max.record.locks",
+    "group.share.max.share.sessions",
+    "group.share.min.assignment.interval.ms",
+    "group.share.min.delivery.count.limit",
+    "group.share.min.partition.max.record.locks",
+    "group.share.persister.class.name",
+    "group.streams.assignment.interval.ms",
+    "group.streams.heartbeat.interval.ms",
+    "group.streams.initial.rebalance.delay.ms",
+    "group.streams.max.assignment.interval.ms",
+    "group.streams.max.heartbeat.interval.ms",
+    "group.streams.max.session.timeout.ms",
+    "group.streams.max.size",
+    "group.streams.max.standby.replicas",
+    "group.streams.min.assignment.interval.ms",
+    "group.streams.min.heartbeat.interval.ms",
+    "group.streams.min.session.timeout.ms",
+    "group.streams.num.standby.replicas",
+    "group.streams.session.timeout.ms",
+    "internal.metadata.delete.delay.millis",
+    "internal.metadata.log.segment.bytes",
+    "internal.metadata.max.batch.size.in.bytes",
+    "remote.list.offsets.request.timeout.ms",
+    "remote.log.index.file.cache.ttl.ms",
+    "remote.log.manager.follower.thread.pool.size",
+    "sasl.oauthbearer.assertion.algorithm",
+    "sasl.oauthbearer.assertion.claim.aud",
+    "sasl.oauthbearer.assertion.claim.exp.seconds",
+    "sasl.oauthbearer.assertion.claim.iss",
+    "sasl.oauthbearer.assertion.claim.jti.include",
+    "sasl.oauthbearer.assertion.claim.nbf.seconds",
+    "sasl.oauthbearer.assertion.claim.sub",
+    "sasl.oauthbearer.assertion.file",
+    "sasl.oauthbearer.assertion.private.key.file",
+    "sasl.oauthbearer.assertion.private.key.passphrase",
+    "sasl.oauthbearer.assertion.template.file",
+    "sasl.oauthbearer.client.credentials.client.id",
+    "sasl.oauthbearer.client.credentials.client.secret",
+    "sasl.oauthbearer.jwt.retriever.class",
+    "sasl.oauthbearer.jwt.validator.class",
+    "sasl.oauthbearer.scope",
+    "share.coordinator.append.linger.ms",
+    "share.coordinator.cached.buffer.max.bytes",
+    "share.coordinator.cold.partition.snapshot.interval.ms",
+    "share.coordinator.load.buffer.size",
+    "share.coordinator.snapshot.update.records.per.snapshot",
+    "share.coordinator.state.topic.compression.codec",
+    "share.coordinator.state.topic.min.isr",
+    "share.coordinator.state.topic.num.partitions",
+    "share.coordinator.state.topic.prune.interval.ms",
+    "share.coordinator.state.topic.replication.factor",
+    "share.coordinator.state.topic.segment.bytes",
+    "share.coordinator.threads",
+    "share.coordinator.write.timeout.ms",
+    "share.fetch.purgatory.purge.interval.requests",
+    "transaction.two.phase.commit.enable",
+];
+
+/// Whether the key is one of those, also as the setting of a single listener.
+pub fn is_unused_key_of_kafka_4(name: &str) -> bool {
+    let of_listener = name.strip_prefix("listener.name.");
+    let general = of_listener.and_then(|rest| Some(&rest[rest.find("sasl.")?..]));
+    UNUSED.binary_search(&general.unwrap_or(name)).is_ok()
+}
+
+/// The default of a key from metadata.version 4.0-IV0 on, if that is another one than in its row.
+pub fn default_in_kafka_4(name: &str) -> Option<&'static str> {
+    (name == "log.message.timestamp.after.max.ms").then_some("3600000")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ServerConfig;
+
+    #[test]
+    fn keys_of_kafka_4_are_not_unknown() {
+        assert!(UNUSED.is_sorted());
+        let given = [
+            ("share.coordinator.state.topic.min.isr", "1"),
+            ("listener.name.a.sasl.oauthbearer.scope", "b"),
+            ("group.coordinator.append.linger.ms", "-1"),
+            ("log.cleanup.policy", ""),
+        ];
+        let warnings = ServerConfig::local(given).unwrap().warnings;
+        assert!(
+            warnings.iter().all(|it| it.contains("without effect")),
+            "{warnings:?}"
+        );
+    }
+}

@@ -1,0 +1,394 @@
+//! Creates and ends consumer groups, also by conversion from and to classic ones, and routes the requests of both kinds.
+//!
+//! A conversion is one batch. A classic group becomes a consumer group at once. A consumer group ends when its tombstones
+//! are in the log, and requests wait until then: the classic group appends its records without the consumer group's queue.
+
+use std::collections::HashSet;
+use std::rc::Rc;
+
+use protocol::error::ErrorCode;
+use protocol::messages::sync_group::SyncGroupResponse;
+use protocol::records::group::GroupMetadataValue;
+
+use super::classic::{
+    decode_assignment, decode_subscription, encode_assignment, subscription_of, with_ids,
+};
+use super::member::{Classic, Current, Subscription};
+use super::record::Change;
+use super::{ConsumerGroup, MEMBERS_MAX, Refusal};
+use crate::group::classic_group::{CONSUMER, ClassicGroup};
+use crate::group::context::GroupEventContext;
+use crate::group::logged_events::{RebalanceCause, RebalanceEvent};
+use crate::group::member::GroupMember;
+use crate::group::rebalance::{generation_record, prepare, reject_syncs};
+use crate::group::record::{group_key, tombstone};
+use crate::group::request::{
+    GroupCoordinatorRequest as Request, GroupCoordinatorResponse as Response,
+};
+use crate::group::{GroupActions, GroupCoordinator, GroupState};
+use crate::state_machine::{CoordinatorRecord, CoordinatorRequestId, CoordinatorStateMachine};
+use crate::time::CoordinatorTime;
+
+/// The classic group that follows a consumer group, and the cause of its first rebalance.
+pub struct Successor(ClassicGroup, Option<RebalanceCause>);
+
+impl GroupCoordinator {
+    /// Serves a request of the classic protocol for a consumer group, or lets a request wait for the group's end.
+    /// Returns any other request.
+    pub(in crate::group) fn route_to_consumer_group(
+        &mut self,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        request: Request,
+        out: &mut GroupActions,
+    ) -> Option<Request> {
+        let group = request
+            .membership_group()
+            .and_then(|id| self.consumer_groups.get(id));
+        let Some(group) = group else {
+            return Some(request);
+        };
+        if group.writes.successor.is_none() && matches!(request, Request::ConsumerHeartbeat(_)) {
+            return Some(request);
+        }
+        let id = group.id.clone();
+        self.change_consumer_group(now, &id, out, |group, context| {
+            if group.len() == 0 && matches!(request, Request::Join(_) | Request::Delete(_)) {
+                group.end_if_empty();
+            }
+            if group.writes.successor.is_some() {
+                return group.writes.deferred.push((token, request));
+            }
+            let response = match request {
+                Request::Join(join) => Response::Join(group.classic_join(*join, context)),
+                Request::Sync(sync) => {
+                    Response::Sync(group.classic_sync(*sync, context).unwrap_or_else(|error| {
+                        SyncGroupResponse {
+                            error_code: error.code(),
+                            ..Default::default()
+                        }
+                    }))
+                }
+                Request::Heartbeat(it) => Response::Heartbeat(
+                    group
+                        .classic_heartbeat(&it, context)
+                        .err()
+                        .unwrap_or(ErrorCode::None),
+                ),
+                Request::Leave(leave) => Response::Leave(group.classic_leave(*leave, context)),
+                other => other.failed(ErrorCode::NonEmptyGroup),
+            };
+            group.respond(token, response, context);
+        });
+        None
+    }
+
+    /// Ends a consumer group without members. Returns whether `id` is a consumer group.
+    pub(in crate::group) fn expire_consumer_group(
+        &mut self,
+        now: CoordinatorTime,
+        id: &str,
+        out: &mut GroupActions,
+    ) -> bool {
+        let exists = self.consumer_groups.contains_key(id);
+        if exists {
+            self.change_consumer_group(now, id, out, |group, _| group.end_if_empty());
+        }
+        exists
+    }
+
+    /// A join creates the group, or converts a classic one.
+    pub(super) fn find_consumer_group(
+        &mut self,
+        now: CoordinatorTime,
+        id: &str,
+        joins: bool,
+        out: &mut GroupActions,
+    ) -> Result<(), Refusal> {
+        if self.consumer_groups.contains_key(id) {
+            return Ok(());
+        }
+        let is_newer = self.newer_groups.has(id);
+        if !joins || is_newer {
+            return Err(self.not_a_consumer_group(id));
+        }
+        let (groups, mut context) = self.with_context(now, out);
+        let mut group = ConsumerGroup::new(id.into());
+        match groups.get_mut(id) {
+            None => {}
+            Some(classic) if classic.state() == GroupState::Dead => {
+                return Err(Refusal(
+                    ErrorCode::CoordinatorNotAvailable,
+                    format!("Group {id} is being deleted."),
+                ));
+            }
+            Some(classic) => {
+                group.writes.queue(tombstone(group_key(id)));
+                if classic.len() > 0 {
+                    group.upgrade(classic, &mut context).map_err(|reason| {
+                        let message = format!(
+                            "Cannot upgrade classic group {id} to consumer group because {reason}."
+                        );
+                        Refusal(ErrorCode::GroupIdNotFound, message)
+                    })?;
+                }
+            }
+        }
+        self.install_consumer_group(group);
+        Ok(())
+    }
+
+    pub(super) fn not_a_consumer_group(&self, id: &str) -> Refusal {
+        let message = match self.groups.contains_key(id) || self.newer_groups.has(id) {
+            true => format!("Group {id} is not a consumer group."),
+            false => format!("Group {id} not found."),
+        };
+        Refusal(ErrorCode::GroupIdNotFound, message)
+    }
+
+    /// Replaces a consumer group whose tombstones are in the log.
+    pub(super) fn succeed(
+        &mut self,
+        now: CoordinatorTime,
+        id: &Rc<str>,
+        Successor(mut successor, cause): Successor,
+        deferred: Vec<(CoordinatorRequestId, Request)>,
+        out: &mut GroupActions,
+    ) {
+        let (groups, mut context) = self.with_context(now, out);
+        let group = groups.get_mut(id).expect("it has the offsets");
+        successor.offsets = std::mem::take(&mut group.offsets);
+        *group = successor;
+        for member in group.member_ids() {
+            context.renew_session(id, &member, group.existing_mut(&member));
+        }
+        if let Some(cause) = cause {
+            prepare(id, group, cause, &mut context);
+        }
+        for (token, request) in deferred {
+            self.on_request(now, token, request, out);
+        }
+        self.remove_if_idle(now, id, out);
+    }
+}
+
+impl ConsumerGroup {
+    /// Takes over the members of a classic group. Its generation becomes all epochs.
+    fn upgrade(
+        &mut self,
+        classic: &mut ClassicGroup,
+        context: &mut GroupEventContext<'_>,
+    ) -> Result<(), &'static str> {
+        let settings = &context.settings.consumer;
+        if !settings.may_upgrade {
+            return Err("online upgrade is disabled");
+        } else if !classic.is_of_consumers() {
+            return Err("the group does not use the consumer embedded protocol");
+        } else if classic.len() >= settings.members_max.min(MEMBERS_MAX) {
+            return Err("the group size exceeds the consumer group maximum size");
+        }
+        let (epoch, mut currents, mut claimed) = (classic.generation, Vec::new(), HashSet::new());
+        let protocol = classic
+            .protocol
+            .clone()
+            .or_else(|| classic.choose_protocol())
+            .unwrap_or_default();
+        for (id, member) in classic.members() {
+            let (subscription, mut partitions) =
+                converted(member, &protocol, classic.state(), context)?;
+            partitions.retain(|it| claimed.insert(*it));
+            self.record(Change::Subscription(id.clone(), Some(subscription)));
+            currents.push((id.clone(), partitions));
+        }
+        self.record(Change::Epoch(Some((
+            epoch,
+            self.topics_hash(context.cluster),
+        ))));
+        for (id, partitions) in &currents {
+            self.record(Change::Target(id.clone(), Some(partitions.clone())));
+        }
+        self.record(Change::AssignmentEpoch(Some((epoch, None))));
+        for (id, partitions) in currents {
+            let assigned = partitions.into_iter().map(|it| (it, epoch)).collect();
+            let current = Current {
+                epoch,
+                previous_epoch: epoch,
+                assigned,
+                ..Current::default()
+            };
+            self.record(Change::Current(id, Some(current)));
+        }
+        if !self.writes.fit_with(&[], context) {
+            return Err("its records exceed max.message.bytes of __consumer_offsets");
+        }
+        if classic.state() != GroupState::Stable {
+            // Its last assignment is incomplete.
+            self.record(Change::Epoch(Some((
+                epoch.saturating_add(1),
+                self.metadata_hash,
+            ))));
+        }
+        reject_syncs(&self.id, classic, ErrorCode::RebalanceInProgress, context);
+        for member in classic.member_ids() {
+            if let Some(token) = classic.set_join_request(&member, None) {
+                context.reject_join(token, &member, ErrorCode::RebalanceInProgress);
+            }
+            self.renew_session(&member, context);
+        }
+        self.report(RebalanceEvent::Upgraded, context);
+        Ok(())
+    }
+
+    /// Begins the conversion to a classic group if all members are classic, and its records fit into a batch. Returns
+    /// whether it has.
+    pub(super) fn downgrade(
+        &mut self,
+        cause: Option<RebalanceCause>,
+        context: &mut GroupEventContext<'_>,
+    ) -> bool {
+        let (count, settings) = (self.len(), context.settings);
+        if self.counts.classic_members != count
+            || !(1..=settings.members_max).contains(&count)
+            || !settings.consumer.may_downgrade
+        {
+            return false;
+        }
+        let members = || {
+            self.members
+                .iter()
+                .filter_map(|(id, it)| Some((id.clone(), as_classic(it.subscription.as_ref()?)?)))
+        };
+        let mut value = GroupMetadataValue {
+            protocol_type: CONSUMER.into(),
+            generation: self.epoch,
+            current_state_timestamp: context.now.wall.0,
+            ..Default::default()
+        };
+        let Some(protocol) = ClassicGroup::of_record(&value, members().collect()).choose_protocol()
+        else {
+            return false;
+        };
+        let assigned = members().map(|(id, mut member)| {
+            let partitions = self.members[&id].current.assigned.keys();
+            member.assignment =
+                encode_assignment(partitions, member.metadata(&protocol), context.cluster);
+            (id, member)
+        });
+        let assigned = assigned.collect();
+        value.protocol = Some(protocol.into());
+        let classic = ClassicGroup::of_record(&value, assigned);
+        let mut records = self.tombstones();
+        records.push(generation_record(&self.id, &classic, |id| {
+            &classic.member(id).expect("a member").assignment
+        }));
+        if !self.writes.fit_with(&records, context) {
+            return false;
+        }
+        records.into_iter().for_each(|it| self.writes.queue(it));
+        self.writes.successor = Some(Successor(classic, cause));
+        self.report(RebalanceEvent::Downgraded, context);
+        true
+    }
+
+    fn end_if_empty(&mut self) {
+        if self.len() == 0 && self.writes.successor.is_none() {
+            self.tombstones()
+                .into_iter()
+                .for_each(|it| self.writes.queue(it));
+            self.writes.successor = Some(Successor(ClassicGroup::default(), None));
+        }
+    }
+
+    /// In the order that Kafka requires.
+    fn tombstones(&self) -> Vec<CoordinatorRecord> {
+        let members = || self.members.keys().cloned();
+        let changes = (members().map(|it| Change::Current(it, None)))
+            .chain(
+                self.targets
+                    .keys()
+                    .map(|it| Change::Target(it.clone(), None)),
+            )
+            .chain([Change::AssignmentEpoch(None)])
+            .chain(members().map(|it| Change::Subscription(it, None)))
+            .chain(
+                self.resolved
+                    .keys()
+                    .map(|it| Change::Expression(it.clone(), None)),
+            )
+            .chain([Change::NoTopics, Change::Epoch(None)]);
+        changes.map(|it| it.encode(&self.id)).collect()
+    }
+}
+
+/// A classic member's subscription and partitions.
+fn converted(
+    member: &GroupMember,
+    protocol: &str,
+    state: GroupState,
+    context: &GroupEventContext<'_>,
+) -> Result<(Subscription, Vec<super::Partition>), &'static str> {
+    const MALFORMED: &str = "the embedded consumer protocol is malformed";
+    let mut partitions = Vec::new();
+    if !member.assignment.is_empty() {
+        let assignment = decode_assignment(&member.assignment).ok_or(MALFORMED)?;
+        if assignment
+            .user_data
+            .as_ref()
+            .is_some_and(|it| !it.is_empty())
+        {
+            return Err("an unsupported custom assignor is in use");
+        }
+        let topics = assignment.assigned_partitions.iter();
+        partitions = with_ids(
+            topics.map(|it| (&it.topic, &it.partitions)),
+            context.cluster,
+        );
+    }
+    // While a rebalance is being prepared, a member may no longer have the group's protocol.
+    let known = member
+        .protocols
+        .iter()
+        .find(|it| it.0 == protocol)
+        .or(member.protocols.first());
+    let said = known
+        .and_then(|it| decode_subscription(&it.1))
+        .ok_or(MALFORMED)?;
+    // During a rebalance, a cooperative member keeps what it has listed in its last JoinGroup.
+    let has_joined = member.join_request.is_some()
+        || member.assignment.is_empty()
+        || state == GroupState::CompletingRebalance;
+    if has_joined && state != GroupState::Stable {
+        partitions.extend(with_ids(
+            said.owned_partitions
+                .iter()
+                .map(|it| (&it.topic, &it.partitions)),
+            context.cluster,
+        ));
+        partitions.sort_unstable();
+    }
+    let subscription = Subscription {
+        instance: member.instance.clone(),
+        client_id: member.client_id.clone(),
+        client_host: member.client_host.clone(),
+        rebalance_timeout_ms: member.rebalance_timeout_ms,
+        classic: Some(Classic {
+            session_timeout_ms: member.session_timeout_ms,
+            protocols: member.protocols.clone(),
+        }),
+        ..subscription_of(&said)
+    };
+    Ok((subscription, partitions))
+}
+
+fn as_classic(subscription: &Subscription) -> Option<GroupMember> {
+    let classic = subscription.classic.as_ref()?;
+    Some(GroupMember {
+        instance: subscription.instance.clone(),
+        client_id: subscription.client_id.clone(),
+        client_host: subscription.client_host.clone(),
+        session_timeout_ms: classic.session_timeout_ms,
+        rebalance_timeout_ms: subscription.rebalance_timeout_ms,
+        protocols: classic.protocols.clone(),
+        ..GroupMember::default()
+    })
+}

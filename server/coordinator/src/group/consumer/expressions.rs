@@ -1,0 +1,104 @@
+//! Subscriptions by regular expression. The server matches them with the topics, since that needs a client's rights and
+//! may take long; here they are handed out, and their results recorded.
+
+use std::collections::BTreeSet;
+
+use super::record::Change;
+use super::{ConsumerGroup, Resolved};
+use crate::group::context::GroupEventContext;
+use crate::group::logged_events::RebalanceCauseKind;
+use crate::group::{GroupActions, GroupCoordinator};
+use crate::time::CoordinatorTime;
+
+/// The time between two resolutions for new topics.
+const INTERVAL_MS_MIN: i64 = 10_000;
+/// The same for a new expression.
+const NEW_INTERVAL_MS_MIN: i64 = 100;
+
+/// The topics that a group's expressions match.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Resolution {
+    /// The group's id.
+    pub group: String,
+    /// The member with whose rights they were resolved.
+    pub member: String,
+    /// The offset of the metadata.
+    pub version: i64,
+    /// Each expression with its topics.
+    pub topics: Vec<(String, BTreeSet<String>)>,
+}
+
+impl ConsumerGroup {
+    /// All expressions, if it is time to resolve them.
+    pub(super) fn due_expressions(&mut self, context: &GroupEventContext<'_>) -> Vec<String> {
+        let (expressions, now) = (&self.counts.expressions, context.now.elapsed);
+        let is_due = !expressions.is_empty()
+            && self.resolving.is_none_or(|(at, fingerprint)| {
+                let age_ms = now - at;
+                age_ms >= context.settings.consumer.expression_refresh_ms
+                    || age_ms >= NEW_INTERVAL_MS_MIN
+                        && expressions.keys().any(|it| !self.resolved.contains_key(it))
+                    || age_ms >= INTERVAL_MS_MIN
+                        && fingerprint != context.cluster.topics_fingerprint()
+            });
+        if !is_due {
+            return Vec::new();
+        }
+        self.resolving = Some((now, context.cluster.topics_fingerprint()));
+        expressions.keys().cloned().collect()
+    }
+
+    pub(super) fn drop_unused_expressions(&mut self) {
+        let unused = self
+            .resolved
+            .keys()
+            .filter(|it| !self.counts.expressions.contains_key(*it));
+        for text in unused.cloned().collect::<Vec<_>>() {
+            self.record(Change::Expression(text, None));
+        }
+    }
+
+    fn resolve(&mut self, resolution: Resolution, context: &mut GroupEventContext<'_>) {
+        let mut is_changed = false;
+        for (text, topics) in resolution.topics {
+            let old = self.resolved.get(&text);
+            let is_outdated =
+                old.is_some_and(|it| it.topics == topics || it.version > resolution.version);
+            if is_outdated || !self.counts.expressions.contains_key(&text) {
+                continue;
+            }
+            // Even without a match, a member may have a target from its former expression.
+            is_changed |= old.is_some()
+                || !topics.is_empty()
+                || self.targets.values().any(|it| !it.is_empty());
+            let resolved = Resolved {
+                topics,
+                version: resolution.version,
+                at: context.now.wall,
+            };
+            self.record(Change::Expression(text, Some(resolved)));
+        }
+        let cause = is_changed.then(|| RebalanceCauseKind::TopicsChanged.by(&resolution.member));
+        self.update_epoch(&resolution.member, cause, context);
+    }
+}
+
+impl GroupCoordinator {
+    pub(in crate::group) fn expressions_resolved(
+        &mut self,
+        now: CoordinatorTime,
+        resolution: Resolution,
+        out: &mut GroupActions,
+    ) {
+        let id = resolution.group.clone();
+        if self
+            .consumer_groups
+            .get(&*id)
+            .is_some_and(|it| it.writes.successor.is_none())
+        {
+            self.change_consumer_group(now, &id, out, |group, context| {
+                group.resolve(resolution, context)
+            });
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! Stores a consumer group's changes, and holds each response until all earlier changes are committed.
+//!
+//! A group has at most one append in flight; what changes meanwhile goes into the next. So the log always has a prefix of
+//! the changes. If an append fails, the waiting requests get an error, and its records are appended again with the next
+//! ones. No client has then seen a state that the log lacks, and memory needs no rollback.
+
+use std::collections::{HashSet, VecDeque};
+use std::rc::Rc;
+
+use protocol::error::ErrorCode;
+
+use super::ConsumerGroup;
+use super::convert::Successor;
+use super::record::Change;
+use crate::group::context::{GroupEventContext, GroupTimerKey};
+use crate::group::deadlines::GroupTimerDeadline;
+use crate::group::logged_events::{GroupRebalanceLogMessage, RebalanceEvent};
+use crate::group::pending_write::PendingGroupWrite;
+use crate::group::record::BATCH_OVERHEAD_BYTES;
+use crate::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
+use crate::group::{GroupActions, GroupCoordinator};
+use crate::state_machine::{CoordinatorAction, CoordinatorRecord, CoordinatorRequestId};
+use crate::time::CoordinatorTime;
+
+/// The wait before a failed append is repeated without a request.
+const RETRY_MS: i64 = 1_000;
+/// An upper bound of a record's bytes in a batch, without key and value.
+const RECORD_OVERHEAD_BYTES: usize = 24;
+
+/// A deadline of a consumer group.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Timer {
+    Session(Rc<str>),
+    Progress(Rc<str>),
+    Retry,
+}
+
+#[derive(Default)]
+pub struct Writes {
+    /// The records that are not committed, of which the first `in_flight` are being appended.
+    records: VecDeque<CoordinatorRecord>,
+    in_flight: usize,
+    /// Counts the committed records.
+    committed: usize,
+    /// The log has records that are not known to be committed. The success of the next append shows that.
+    is_unconfirmed: bool,
+    /// Responses, each with the count of committed records at which it may be sent.
+    held: VecDeque<(usize, CoordinatorRequestId, GroupCoordinatorResponse)>,
+    pub retry: GroupTimerDeadline,
+    /// Set once the group's tombstones are queued.
+    pub successor: Option<Successor>,
+    /// The requests that wait for the successor.
+    pub deferred: Vec<(CoordinatorRequestId, GroupCoordinatorRequest)>,
+}
+
+impl Writes {
+    pub fn queue(&mut self, record: CoordinatorRecord) {
+        self.records.push_back(record);
+    }
+
+    /// Whether the queued records and `more` fit into one batch.
+    pub fn fit_with(&self, more: &[CoordinatorRecord], context: &GroupEventContext<'_>) -> bool {
+        let queued = self.records.iter().skip(self.in_flight).chain(more);
+        BATCH_OVERHEAD_BYTES + queued.map(bytes_of).sum::<usize>()
+            <= context.cluster.batch_bytes_max()
+    }
+
+    /// Keeps the last record of each key, as compaction would. That bounds the memory while appends fail.
+    fn compact(&mut self) {
+        let mut keys = HashSet::new();
+        for record in std::mem::take(&mut self.records).into_iter().rev() {
+            if keys.insert(record.key.clone()) {
+                self.records.push_front(record);
+            }
+        }
+    }
+}
+
+fn bytes_of(record: &CoordinatorRecord) -> usize {
+    RECORD_OVERHEAD_BYTES + record.key.len() + record.value.as_ref().map_or(0, Vec::len)
+}
+
+impl ConsumerGroup {
+    /// Sends a response once the changes so far are committed.
+    pub(super) fn respond(
+        &mut self,
+        token: CoordinatorRequestId,
+        response: GroupCoordinatorResponse,
+        context: &mut GroupEventContext<'_>,
+    ) {
+        if self.writes.is_unconfirmed && self.writes.records.is_empty() {
+            self.record(Change::Epoch(Some((self.epoch, self.metadata_hash))));
+        }
+        let writes = &mut self.writes;
+        match writes.records.len() {
+            0 => context.respond(token, response),
+            count => writes
+                .held
+                .push_back((writes.committed + count, token, response)),
+        }
+    }
+
+    pub(super) fn report(&self, event: RebalanceEvent, context: &mut GroupEventContext<'_>) {
+        context
+            .out
+            .push(CoordinatorAction::Effect(GroupRebalanceLogMessage {
+                group: self.id.clone(),
+                generation: self.epoch,
+                event,
+            }));
+    }
+
+    /// Appends the next batch, unless one is in flight.
+    pub(super) fn flush(&mut self, context: &mut GroupEventContext<'_>) {
+        let writes = &mut self.writes;
+        if writes.in_flight > 0 || writes.records.is_empty() {
+            return;
+        }
+        let (mut bytes, bytes_max) = (BATCH_OVERHEAD_BYTES, context.cluster.batch_bytes_max());
+        let fits = |record: &&CoordinatorRecord| {
+            bytes += bytes_of(record);
+            bytes <= bytes_max
+        };
+        writes.in_flight = writes.records.iter().take_while(fits).count().max(1);
+        let batch = writes.records.iter().take(writes.in_flight).cloned();
+        context.append_plain(
+            batch.collect(),
+            PendingGroupWrite::Consumer(self.id.clone()),
+        );
+    }
+
+    /// Returns whether all records are in the log.
+    fn finish_write(
+        &mut self,
+        result: Result<(), ErrorCode>,
+        context: &mut GroupEventContext<'_>,
+    ) -> bool {
+        let writes = &mut self.writes;
+        let count = std::mem::take(&mut writes.in_flight);
+        let is_in_log = matches!(
+            result,
+            Ok(()) | Err(ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicasAfterAppend)
+        );
+        if is_in_log {
+            writes.records.drain(..count);
+            writes.committed += count;
+            writes.is_unconfirmed = result.is_err();
+        }
+        match result {
+            Ok(()) => {
+                let committed = writes.committed;
+                while let Some((_, token, response)) =
+                    writes.held.pop_front_if(|it| it.0 <= committed)
+                {
+                    context.respond(token, response);
+                }
+                self.flush(context);
+            }
+            Err(error) => {
+                let error = client_error(error);
+                for (_, token, response) in writes.held.drain(..) {
+                    context.respond(token, response.failed(error));
+                }
+                for (token, request) in writes.deferred.drain(..) {
+                    context.respond(token, request.failed(error));
+                }
+                writes.compact();
+                let key = GroupTimerKey::Consumer(self.id.clone(), Timer::Retry);
+                context
+                    .alarms
+                    .set(&mut writes.retry, context.now.elapsed + RETRY_MS, key);
+            }
+        }
+        self.writes.records.is_empty()
+    }
+
+    pub(in crate::group) fn alarm(&mut self, timer: &Timer) -> Option<&mut GroupTimerDeadline> {
+        match timer {
+            Timer::Session(member) => self.members.get_mut(member).map(|it| &mut it.session),
+            Timer::Progress(member) => self.members.get_mut(member).map(|it| &mut it.progress),
+            Timer::Retry => Some(&mut self.writes.retry),
+        }
+    }
+}
+
+impl GroupCoordinator {
+    /// Finishes a consumer group's append, which succeeded or failed.
+    pub(in crate::group) fn finish_consumer_write(
+        &mut self,
+        now: CoordinatorTime,
+        id: &str,
+        result: Result<(), ErrorCode>,
+        out: &mut GroupActions,
+    ) {
+        let (id, mut group) = self
+            .consumer_groups
+            .remove_entry(id)
+            .expect("it exists until its records are stored");
+        let (_, mut context) = self.with_context(now, out);
+        let is_stored = group.finish_write(result, &mut context);
+        match group.writes.successor.take_if(|_| is_stored) {
+            Some(successor) => self.succeed(now, &id, successor, group.writes.deferred, out),
+            None => drop(self.consumer_groups.insert(id, group)),
+        }
+    }
+}
+
+/// The error of a request whose changes are not known to be stored.
+fn client_error(error: ErrorCode) -> ErrorCode {
+    match error {
+        ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError => ErrorCode::NotCoordinator,
+        ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => ErrorCode::UnknownServerError,
+        _ => ErrorCode::CoordinatorNotAvailable,
+    }
+}

@@ -1,0 +1,166 @@
+//! Shows: librdkafka uses consumer groups (KIP-848), also beside classic members and across a restart.
+
+mod long;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use chiplog_tests::command_line::chiplog;
+use chiplog_tests::node::{Node, Setup};
+use chiplog_tests::state::{SOON, reach};
+use rdkafka::Message;
+use rdkafka::config::ClientConfig;
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
+use rdkafka::producer::BaseRecord;
+
+use crate::librdkafka::{Sender, assert_all_delivered};
+
+const TOPIC: &str = "orders";
+const PARTITIONS: usize = 6;
+const NEW: &[(&str, &str)] = &[("group.protocol", "consumer")];
+const CLASSIC: &[(&str, &str)] = &[
+    ("heartbeat.interval.ms", "100"),
+    ("partition.assignment.strategy", "cooperative-sticky"),
+];
+
+fn quick(setup: Setup) -> Setup {
+    setup
+        .with("group.consumer.heartbeat.interval.ms", "100")
+        .with("group.consumer.min.heartbeat.interval.ms", "100")
+        .with("group.consumer.assignment.interval.ms", "0")
+        .with("group.initial.rebalance.delay.ms", "0")
+        .with("offsets.topic.num.partitions", "1")
+}
+
+fn start() -> Node {
+    let node = Node::start_with(quick(Setup::new()));
+    let server = node.bootstrap();
+    chiplog(&[
+        "features",
+        "--bootstrap-server",
+        &server,
+        "upgrade",
+        "--feature",
+        "group.version=1",
+    ])
+    .succeeded();
+    node.create_topic(TOPIC, PARTITIONS as i32);
+    node
+}
+
+/// The members of a group, which commit each record, and what they have read.
+#[derive(Default)]
+struct Application {
+    members: Vec<BaseConsumer>,
+    written: usize,
+    read: BTreeSet<(i32, i64)>,
+}
+
+impl Application {
+    fn join(&mut self, node: &Node, topic: &str, settings: &[(&str, &str)]) {
+        let mut config = ClientConfig::new();
+        config
+            .set("bootstrap.servers", node.bootstrap())
+            .set("group.id", "billing")
+            .set("enable.auto.commit", "false")
+            .set("reconnect.backoff.max.ms", "200")
+            .set("auto.offset.reset", "earliest");
+        for (key, value) in settings {
+            config.set(*key, *value);
+        }
+        let member: BaseConsumer = config.create().unwrap();
+        member.subscribe(&[topic]).unwrap();
+        self.members.push(member);
+    }
+
+    /// The partitions of each member.
+    fn poll(&mut self) -> Vec<Vec<i32>> {
+        for member in &self.members {
+            while let Some(Ok(message)) = member.poll(Duration::from_millis(10)) {
+                let position = (message.partition(), message.offset());
+                assert!(self.read.insert(position), "{position:?} is read twice");
+                reach("the offset is committed", SOON, || {
+                    member.commit_message(&message, CommitMode::Sync).ok()
+                });
+            }
+        }
+        let of = |it: &BaseConsumer| {
+            it.assignment()
+                .unwrap()
+                .elements()
+                .iter()
+                .map(|it| it.partition())
+                .collect()
+        };
+        let owned: Vec<Vec<_>> = self.members.iter().map(of).collect();
+        let all = owned.concat();
+        assert_eq!(
+            BTreeSet::from_iter(&all).len(),
+            all.len(),
+            "a partition has two owners: {owned:?}"
+        );
+        owned
+    }
+
+    /// Waits for equal shares, and then for a new record of each partition.
+    fn settle(&mut self, node: &Node) -> Vec<Vec<i32>> {
+        let share = PARTITIONS / self.members.len();
+        reach("the shares are equal", SOON, || {
+            self.poll().iter().all(|it| it.len() == share).then_some(())
+        });
+        let sender = Sender::to(node, &[]);
+        for partition in 0..PARTITIONS as i32 {
+            sender.send(
+                BaseRecord::to(TOPIC)
+                    .partition(partition)
+                    .payload(&b"order"[..]),
+            );
+        }
+        assert_all_delivered(&sender.finish(), PARTITIONS);
+        self.written += PARTITIONS;
+        reach("all records are read", SOON, || {
+            Some(self.poll()).filter(|_| self.read.len() == self.written)
+        })
+    }
+}
+
+#[test]
+fn members_share_the_partitions_and_keep_them_across_a_restart() {
+    let (mut node, mut application) = (start(), Application::default());
+    application.join(&node, TOPIC, NEW);
+    application.settle(&node);
+    application.join(&node, "^ord.*", NEW);
+    application.join(&node, TOPIC, &[NEW[0], ("group.instance.id", "fixed")]);
+    let before = application.settle(&node);
+    node.stop();
+    node.start_again();
+    assert_eq!(application.settle(&node), before);
+    application.members.pop();
+    application.join(&node, TOPIC, &[NEW[0], ("group.instance.id", "fixed")]);
+    assert_eq!(application.settle(&node), before);
+    application.members.remove(0);
+    application.settle(&node);
+}
+
+#[test]
+fn an_application_is_rolled_to_the_new_protocol_and_back() {
+    let (node, mut application) = (start(), Application::default());
+    application.join(&node, TOPIC, CLASSIC);
+    application.join(&node, TOPIC, CLASSIC);
+    application.settle(&node);
+    for protocol in [NEW, NEW, CLASSIC, CLASSIC] {
+        application.join(&node, TOPIC, protocol);
+        application.settle(&node);
+        application.members.remove(0);
+        application.settle(&node);
+    }
+    node.wait_for_line(&["a classic group has become a consumer group"]);
+    node.wait_for_line(&["a consumer group becomes a classic group"]);
+}
+
+#[test]
+fn without_the_feature_the_log_says_how_to_get_it() {
+    let (node, mut application) = (Node::start(), Application::default());
+    application.join(&node, TOPIC, NEW);
+    node.wait_for_line(&["refused the heartbeat", "group.version=1"]);
+}

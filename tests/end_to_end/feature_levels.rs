@@ -1,0 +1,191 @@
+//! Shows: a node's levels are raised and lowered as in Kafka 4.3 and survive a restart, new directories get the levels of
+//! a release, and Kafka 4.3.1 and chiplog take turns on a directory at level 30.
+
+use chiplog_tests::command_line::chiplog;
+use chiplog_tests::java::ToolOutput;
+use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::paths::free_port;
+use chiplog_tests::raw::{Body, Response};
+use chiplog_tests::records::{count_missing, write};
+
+fn run(node: &Node, command: &str) -> ToolOutput {
+    let bootstrap = node.bootstrap();
+    let mut words = Vec::from_iter(command.split(' '));
+    words.splice(1..1, ["--bootstrap-server", &bootstrap]);
+    chiplog(&words)
+}
+
+#[track_caller]
+fn assert_level(node: &Node, version: &str) {
+    let described = run(node, "features describe").succeeded();
+    assert!(
+        described.contains(&format!("FinalizedVersionLevel: {version}")),
+        "{described}"
+    );
+}
+
+fn standalone(release: &str) -> Node {
+    Node::start_with(
+        Setup::new()
+            .of(Target::Chiplog)
+            .set("chiplog.format.release.version", release),
+    )
+}
+
+/// One node with both roles, in a directory that is formatted with these options.
+fn formatted(target: Target, options: &str) -> Node {
+    let controller = format!("127.0.0.1:{}", free_port());
+    let properties = format!(
+        "process.roles=broker,controller\nnode.id=1\ncontroller.quorum.voters=1@{controller}\n\
+         controller.listener.names=CONTROLLER\nlog.dirs={{directory}}/data\n\
+         listeners=PLAINTEXT://127.0.0.1:{{port}},CONTROLLER://{controller}\n\
+         metadata.log.max.record.bytes.between.snapshots=1\n"
+    );
+    let options = format!("--cluster-id AAAAAAAAAAAAAAAAAAAAAg {options}");
+    let setup = Setup::new().of(target).properties(&properties);
+    Node::start_with(setup.formatted(&Vec::from_iter(options.split(' '))))
+}
+
+/// Sends a request of a flexible version, and returns the response after its throttle time.
+fn ask(node: &Node, (key, version): (i16, i16), body: Body) -> Response {
+    let mut response = node
+        .connect()
+        .ask(key, version, &Body::new().i8(0).raw(&body.0).i8(0));
+    let _tags_and_throttle_time = (response.i8(), response.i32());
+    response
+}
+
+fn compact(body: Body, text: &str) -> Body {
+    body.varint_unsigned(text.len() as u32 + 1)
+        .raw(text.as_bytes())
+}
+
+#[test]
+fn levels_are_raised_and_lowered_across_restarts() {
+    let mut node = standalone("3.9");
+    node.create_topic("t", 1);
+    write(&node, "t", 0..3);
+    let has_limit = |node: &Node| {
+        let settings = run(node, "configs --describe --all --topic t").succeeded();
+        settings.contains("message.timestamp.after.max.ms=3600000")
+    };
+    assert!(!has_limit(&node));
+    run(&node, "features upgrade --release-version 4.2").succeeded();
+    assert!(has_limit(&node));
+    run(&node, "features downgrade --release-version 4.0").succeeded();
+    assert_eq!(run(&node, "features downgrade --metadata 3.9").exit, 1);
+    node.kill();
+    node.start_again();
+    assert_level(&node, "4.0-IV3");
+    run(&node, "features upgrade --metadata 4.3").succeeded();
+    let lossy = run(&node, "features downgrade --metadata 4.2 --unsafe");
+    assert!(
+        lossy.output.contains("downgrade from 30 to 29"),
+        "{lossy:?}"
+    );
+    node.stop();
+    node.start_again();
+    assert_level(&node, "4.3-IV0");
+    assert_eq!(count_missing(&node, "t", 3), 0);
+}
+
+#[test]
+fn only_new_directories_get_the_levels_of_a_release() {
+    let mut node = standalone("4.1");
+    node.stop();
+    node.start_again_with("chiplog.format.release.version", "4.3");
+    assert_level(&node, "4.1-IV1");
+    assert_level(
+        &formatted(Target::Chiplog, "--release-version 4.3"),
+        "4.3-IV0",
+    );
+}
+
+#[test]
+fn version_2_of_update_features_applies_all_or_none() {
+    const UPDATE_FEATURES: i16 = 57;
+    const INVALID_UPDATE_VERSION: i16 = 95;
+    let node = standalone("3.9");
+    let upgrade = |levels: &[(&str, i16)]| {
+        let mut body = Body::new()
+            .i32(5000)
+            .varint_unsigned(levels.len() as u32 + 1);
+        for (name, level) in levels {
+            body = compact(body, name).i16(*level).i8(1).i8(0);
+        }
+        ask(&node, (UPDATE_FEATURES, 2), body.i8(0)).i16()
+    };
+    assert_eq!(
+        upgrade(&[("metadata.version", 30), ("share.version", 1)]),
+        INVALID_UPDATE_VERSION
+    );
+    assert_level(&node, "3.9-IV0");
+    assert_eq!(upgrade(&[("metadata.version", 30)]), 0);
+    assert_level(&node, "4.3-IV0");
+}
+
+#[test]
+fn resources_with_settings_are_listed_by_type() {
+    const LIST_CONFIG_RESOURCES: i16 = 74;
+    const UNSUPPORTED_VERSION: i16 = 35;
+    let node = standalone("3.9");
+    node.create_topic("t", 1);
+    let list = |types: &[u8]| {
+        let body = Body::new()
+            .varint_unsigned(types.len() as u32 + 1)
+            .raw(types);
+        let mut response = ask(&node, (LIST_CONFIG_RESOURCES, 1), body);
+        let (error, count) = (response.i16(), response.varint_unsigned());
+        let found = (1..count).map(|_| (response.compact_string(), response.i8(), response.i8()).1);
+        (error, Vec::from_iter(found))
+    };
+    assert_eq!(list(&[]), (0, vec![8, 4, 2]));
+    assert_eq!(list(&[2, 2]), (0, vec![2]));
+    assert_eq!(list(&[2, 3]), (UNSUPPORTED_VERSION, Vec::new()));
+}
+
+mod long {
+    use chiplog_tests::node::KafkaRelease;
+    use chiplog_tests::state::{SOON, reach};
+
+    use super::*;
+
+    #[test]
+    fn kafka_4_and_chiplog_take_turns_at_level_30() {
+        let kafka = Target::KafkaController(KafkaRelease::V4_3);
+        let others = [
+            "eligible.leader.replicas",
+            "transaction",
+            "group",
+            "share",
+            "streams",
+        ];
+        let mut node = formatted(
+            kafka,
+            &others
+                .map(|it| format!("--feature {it}.version=0"))
+                .join(" "),
+        );
+        node.create_topic("first", 1);
+        write(&node, "first", 0..3);
+        node.stop();
+        let snapshots = node.files("checkpoint");
+        node.start_again_as(Target::Chiplog);
+        assert_level(&node, "4.3-IV0");
+        write(&node, "first", 3..6);
+        node.create_topic("second", 1);
+        write(&node, "second", 0..3);
+        reach("chiplog has written a snapshot", SOON, || {
+            node.files("checkpoint")
+                .into_iter()
+                .find(|it| !snapshots.contains(it))
+        });
+        node.stop();
+        node.start_again_as(kafka);
+        write(&node, "second", 3..6);
+        assert_eq!(
+            ["first", "second"].map(|it| count_missing(&node, it, 6)),
+            [0, 0]
+        );
+    }
+}
