@@ -139,7 +139,7 @@ pub const TOPIC_KEYS: &[TopicConfigKey] = &[
     row("message.format.version", Text, "3.0-IV1", ConfigValidator::MetadataVersion, &[same("log.message.format.version")],
         "Accepted without effect: batches are stored in format v2. Kept so that existing files still load."),
     row("message.timestamp.after.max.ms", Long, FOREVER_MS, AtLeast(0), &[same("log.message.timestamp.after.max.ms")],
-        "Time by which a record's timestamp may be ahead of the node's clock, with CreateTime. From metadata.version 4.0 on the default is one hour."),
+        "Time by which a record's timestamp may be ahead of the node's clock, with CreateTime. In a KRaft cluster from metadata.version 4.0 on, the default is one hour."),
     row("message.timestamp.before.max.ms", Long, FOREVER_MS, AtLeast(0), &[same("log.message.timestamp.before.max.ms")],
         "Time by which a record's timestamp may be behind the node's clock, with CreateTime."),
     row("message.timestamp.difference.max.ms", Long, FOREVER_MS, AtLeast(0), &[same("log.message.timestamp.difference.max.ms")],

@@ -48,7 +48,7 @@ fn faults_cause_no_anomaly() {
             short_timeouts: true,
             frequent_metadata: false,
             consumer_group: false,
-            copiers: false,
+            copiers: None,
             streams: false,
         },
         options.pace,

@@ -1,8 +1,10 @@
-//! Shows: franz-go works in cooperative groups and with transactions.
+//! Shows: franz-go works in groups of both protocols and with transactions.
 
 use std::process::Command;
 
-use crate::program::fetched;
+use chiplog_tests::node::{Node, Setup};
+
+use crate::program::{Program, fetched};
 use crate::scenarios;
 
 pub fn franz_go(scenario: &str, words: &[String]) -> Command {
@@ -19,6 +21,22 @@ fn franz_go_groups_rebalance_and_resume() {
 #[test]
 fn franz_go_consumer_groups_rebalance_and_resume() {
     scenarios::consumer_group(|words| franz_go("consumer-group", words));
+}
+
+/// They pass records through chains of groups whose members come and go, with both protocols.
+#[test]
+fn franz_go_passes_its_own_tests_of_groups_and_transactions() {
+    let setup = Setup::new().set("group.consumer.heartbeat.interval.ms", "500");
+    let node = Node::start_with(setup.set("group.initial.rebalance.delay.ms", "0"));
+    for name in ["TestGroupETL", "TestTxnEtl"] {
+        let mut command = Command::new(fetched("go/kgo-tests"));
+        command.args(["-test.v", "-test.run", name]);
+        command.env("KGO_SEEDS", node.bootstrap());
+        command.envs([("KGO_TEST_RF", "1"), ("KGO_TEST_RECORDS", "50000")]);
+        let output = Program::run(&mut command);
+        let has_passed = |line: &str| line.contains("--- PASS") && line.contains("/848");
+        assert!(output.lines().any(has_passed) && !output.contains("--- SKIP"));
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@
 use std::process::Command;
 
 use chiplog_tests::cluster::KraftQuorumOptions;
+use chiplog_tests::node::{Node, Setup};
 
 use crate::program::{Program, fetched};
 use crate::scenarios;
@@ -23,12 +24,21 @@ pub fn java_4_3(class: &str, words: &[String]) -> Command {
 #[test]
 fn java_4_3_groups_rebalance_and_resume() {
     for assignor in ["RangeAssignor", "CooperativeStickyAssignor"] {
-        scenarios::group(|words| {
-            let mut words = words.to_vec();
-            words.insert(3, assignor.into());
-            java_4_3("Groups", &words)
-        });
+        scenarios::group(|words| groups(assignor, words));
     }
+}
+
+#[test]
+fn java_4_3_consumer_groups_rebalance_and_resume() {
+    for assignor in ["range", "uniform"] {
+        scenarios::consumer_group(|words| groups(assignor, words));
+    }
+}
+
+fn groups(assignor: &str, words: &[String]) -> Command {
+    let mut words = words.to_vec();
+    words.insert(3, assignor.into());
+    java_4_3("Groups", &words)
 }
 
 #[test]
@@ -56,11 +66,11 @@ fn java_4_3_admin_manages_topics_partitions_and_configs() {
 }
 
 #[test]
-fn java_4_3_can_use_only_the_classic_group_protocol() {
+fn java_4_3_has_only_classic_groups_at_the_levels_of_3_9() {
     let rejection = "The cluster does not support the new CONSUMER group protocol. \
                    Set group.protocol=classic on the consumer configs to revert to the CLASSIC \
                    protocol until the cluster is upgraded.";
-    let node = scenarios::node();
+    let node = Node::start_alone_or_in_cluster(Setup::new().for_kafka_3());
     let words = [node.bootstrap(), rejection.into()];
     Program::run(&mut java_4_3("GroupProtocols", &words));
 }

@@ -38,16 +38,6 @@ pub fn group(program: impl Fn(&[String]) -> Command) {
 pub fn consumer_group(program: impl Fn(&[String]) -> Command) {
     let mut node =
         Node::start_with(Setup::new().set("group.consumer.heartbeat.interval.ms", "200"));
-    let server = node.bootstrap();
-    chiplog(&[
-        "features",
-        "--bootstrap-server",
-        &server,
-        "upgrade",
-        "--feature",
-        "group.version=1",
-    ])
-    .succeeded();
     group_on(&mut node, program);
     let list = [
         "consumer-groups",

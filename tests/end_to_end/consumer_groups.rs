@@ -1,5 +1,6 @@
 //! Shows: librdkafka uses consumer groups (KIP-848), also beside classic members and across a restart.
 
+mod limits;
 mod long;
 
 use std::collections::BTreeSet;
@@ -34,16 +35,6 @@ fn quick(setup: Setup) -> Setup {
 
 fn start() -> Node {
     let node = Node::start_with(quick(Setup::new()));
-    let server = node.bootstrap();
-    chiplog(&[
-        "features",
-        "--bootstrap-server",
-        &server,
-        "upgrade",
-        "--feature",
-        "group.version=1",
-    ])
-    .succeeded();
     node.create_topic(TOPIC, PARTITIONS as i32);
     node
 }

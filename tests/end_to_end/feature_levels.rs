@@ -65,13 +65,9 @@ fn levels_are_raised_and_lowered_across_restarts() {
     let mut node = standalone("3.9");
     node.create_topic("t", 1);
     write(&node, "t", 0..3);
-    let has_limit = |node: &Node| {
-        let settings = run(node, "configs --describe --all --topic t").succeeded();
-        settings.contains("message.timestamp.after.max.ms=3600000")
-    };
-    assert!(!has_limit(&node));
     run(&node, "features upgrade --release-version 4.2").succeeded();
-    assert!(has_limit(&node));
+    let settings = run(&node, "configs --describe --all --topic t").succeeded();
+    assert!(settings.contains(&format!("message.timestamp.after.max.ms={}", i64::MAX)));
     run(&node, "features downgrade --release-version 4.0").succeeded();
     assert_eq!(run(&node, "features downgrade --metadata 3.9").exit, 1);
     node.kill();
@@ -91,6 +87,10 @@ fn levels_are_raised_and_lowered_across_restarts() {
 
 #[test]
 fn only_new_directories_get_the_levels_of_a_release() {
+    assert_level(
+        &Node::start_with(Setup::new().of(Target::Chiplog)),
+        "4.3-IV0",
+    );
     let mut node = standalone("4.1");
     node.stop();
     node.start_again_with("chiplog.format.release.version", "4.3");

@@ -24,7 +24,7 @@ const MIB: u64 = 1024 * 1024;
 const TIMES_MAX: u64 = 8;
 const BEYOND_BYTES: u64 = 24 * MIB;
 /// The limit of debug builds.
-const WITNESS_WAITS_MAX: Duration = Duration::from_secs(8);
+pub const WITNESS_WAITS_MAX: Duration = Duration::from_secs(8);
 
 fn assert_bounded(cases: Vec<Case>) -> io::Result<()> {
     let node = Node::start_with(Setup::new().set("num.shards", "1"));
@@ -126,7 +126,7 @@ fn node_with_coordinators() -> Node {
 
 /// Runs `work` while another connection sends requests. Also returns how long that one waited at
 /// most, without the time in which other processes used the processors.
-fn with_concurrent_client<T>(
+pub fn with_concurrent_client<T>(
     node: &Node,
     work: impl FnOnce() -> io::Result<T>,
 ) -> io::Result<(T, Duration)> {

@@ -21,7 +21,7 @@ use rustix::process::Signal;
 
 use crate::command_line::chiplog_with_input;
 use crate::java::ToolOutput;
-use crate::node::{Node, Setup, Target};
+use crate::node::{KafkaRelease, Node, Setup, Target};
 use crate::paths::free_port;
 use crate::raw::{Body, CREATE_TOPICS, batch, produce_to};
 use crate::state::{SOON, reach, reach_in_steps};
@@ -57,6 +57,8 @@ pub struct Cluster {
     links: BTreeMap<i32, BrokerProxies>,
     /// When each broker was replaced, with its id and the kind that it had.
     replaced: Vec<(Instant, i32, BrokerKind)>,
+    /// The topics whose replicas were compacted, each at its own time.
+    compacted: Vec<String>,
     namespaces: Option<Namespaces>,
     settings: Vec<(String, String)>,
     properties: Option<String>,
@@ -90,6 +92,7 @@ impl Cluster {
         let mut cluster = Cluster {
             brokers: BTreeMap::new(),
             replaced: Vec::new(),
+            compacted: Vec::new(),
             links: proxied
                 .map(|id| (*id, BrokerProxies::start(&zookeeper, quorum.as_ref())))
                 .collect(),
@@ -206,7 +209,7 @@ impl Cluster {
     pub fn replace(&mut self, id: i32, kind: BrokerKind) {
         let is_in_kraft_mode = self[id].setting("process.roles").is_some();
         let target = match kind {
-            BrokerKind::Kafka if is_in_kraft_mode => Target::KafkaWithKraftControllers,
+            BrokerKind::Kafka if is_in_kraft_mode => self.kafka_in_kraft_mode(),
             _ => self.target(kind),
         };
         self.replaced.push((Instant::now(), id, self.kind(id)));
@@ -323,7 +326,15 @@ impl Cluster {
             BrokerKind::Kafka if self.zookeeper.exists() => Target::KafkaWithZooKeeper {
                 port: self.zookeeper.port(),
             },
-            BrokerKind::Kafka => Target::KafkaWithKraftControllers,
+            BrokerKind::Kafka => self.kafka_in_kraft_mode(),
+        }
+    }
+
+    /// Combined nodes have the release of the controllers.
+    fn kafka_in_kraft_mode(&self) -> Target {
+        match self.quorum.as_ref().and_then(KraftQuorum::combined_release) {
+            Some(release @ KafkaRelease::V4_3) => Target::KafkaController(release),
+            _ => Target::KafkaWithKraftControllers,
         }
     }
 

@@ -168,6 +168,16 @@ pub fn client_command(class: &str) -> Command {
     command
 }
 
+/// Like [`client_command`] with the jars of Kafka 4.3, which also has the classes of its tools.
+pub fn client_command_of_kafka_4(class: &str) -> Command {
+    let own = jvm::compiled_classes().display();
+    let class_path = format!("{}:{own}", crate::paths::kafka_4_class_path());
+    let mut command = Command::new("java");
+    command.args(jvm::kafka_4_options());
+    command.args(["-cp", &class_path, class]);
+    command
+}
+
 /// Runs `tool` in its own JVM, for tools that complete their work and output when the JVM exits.
 pub fn run_alone(tool: Tool, arguments: &[&str]) -> ToolOutput {
     let (mut child, output) = spawn_alone(tool, arguments);
@@ -183,9 +193,7 @@ pub fn run_alone(tool: Tool, arguments: &[&str]) -> ToolOutput {
 
 /// Runs the tool of Kafka 4.3 with this main class, in its own JVM.
 pub fn run_tool_of_kafka_4(main_class: &str, arguments: &[&str]) -> ToolOutput {
-    let mut java = Command::new("java");
-    java.args(jvm::kafka_4_options());
-    java.args(["-cp", &crate::paths::kafka_4_class_path(), main_class]);
+    let mut java = client_command_of_kafka_4(main_class);
     let ended = java.args(arguments).output().expect("java can be started");
     ToolOutput {
         exit: ended.status.code().unwrap_or(-1),

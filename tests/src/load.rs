@@ -29,6 +29,7 @@ use self::progress::ClientActivity;
 use self::word_count::WordCount;
 use crate::batch::FetchedBatch;
 use crate::cluster::{BrokerKind, Cluster, POLL, stored_batches};
+use crate::node::KafkaRelease;
 use crate::state::{SOON, reach_in_steps};
 
 pub use progress::{IntervalStatistics, LoadProgress};
@@ -48,6 +49,8 @@ const LAST_WRITER: &str = "last";
 const READERS: [&str; 2] = ["r", "s"];
 /// The consumer group with two members.
 const GROUP: &str = "readers";
+/// The same with `group.protocol=consumer`.
+const NEW_GROUP: &str = "new-readers";
 
 /// The timeout of a call that waits for brokers.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -73,8 +76,8 @@ pub struct LoadOptions {
     pub frequent_metadata: bool,
     /// Whether a group of two members reads and commits the records of [`PLAIN`].
     pub consumer_group: bool,
-    /// Whether Java clients copy these records in transactions.
-    pub copiers: bool,
+    /// The release of the Java clients that copy these records in transactions, if any do.
+    pub copiers: Option<KafkaRelease>,
     /// Whether Kafka Streams counts words.
     pub streams: bool,
 }
@@ -152,15 +155,10 @@ impl Load {
             .chain(COORDINATED.map(ClientActivity::Commit))
             .chain(all_partitions().map(ClientActivity::Read))
             .chain(
-                options
-                    .consumer_group
-                    .then_some(ClientActivity::Commit(GROUP)),
-            )
-            .chain(
                 COPIERS
                     .map(ClientActivity::Copy)
                     .into_iter()
-                    .filter(|_| options.copiers),
+                    .filter(|_| options.copiers.is_some()),
             )
             .chain(options.streams.then_some(ClientActivity::Count));
         let context = Arc::new(LoadContext {
@@ -179,7 +177,7 @@ impl Load {
             members: Vec::new(),
             copier: options
                 .copiers
-                .then(|| Copier::start(cluster, &context, settings)),
+                .map(|release| Copier::start(cluster, &context, release, settings)),
             word_count: options.streams.then(|| WordCount::start(cluster, &context)),
             context: Arc::clone(&context),
         };
@@ -201,13 +199,18 @@ impl Load {
             }));
         }
         if options.consumer_group {
-            load.members
-                .extend([(); 2].map(|()| context.spawn(|it| group::run_member(it))));
+            load.add_group(GROUP, "classic");
         }
         // On a busy machine Java compiles and starts the copiers slowly.
         load.progress().wait_for_all(3 * SOON);
         cluster.wait_until_settled();
         load
+    }
+
+    /// Adds a group with the protocol of KIP-848, and waits until it commits.
+    pub fn add_group_of_kafka_4(&mut self) {
+        self.add_group(NEW_GROUP, "consumer");
+        self.progress().wait_for_all(2 * SOON);
     }
 
     /// Measures gaps and errors from the beginning of a fault until all clients succeed again after it.
@@ -265,6 +268,13 @@ impl Load {
     /// The successes of the clients.
     pub fn progress(&self) -> &LoadProgress {
         &self.context.progress
+    }
+
+    fn add_group(&mut self, name: &'static str, protocol: &'static str) {
+        self.progress().expect(ClientActivity::Commit(name));
+        let member = move |context: &Arc<LoadContext>| group::run_member(context, name, protocol);
+        self.members
+            .extend([member; 2].map(|it| self.context.spawn(it)));
     }
 
     /// Stops the writers, and lets all consumers and a new one read to the end.

@@ -38,11 +38,13 @@ impl<'a> BrokerConfigDescriber<'a> {
     /// Combines the configuration with the dynamic settings of an image.
     pub fn new(config: &'a ServerConfig, image: &MetadataImage) -> Self {
         let (own, all) = dynamic::usable_overrides(image, config.node_id);
+        // Brokers must agree on what they accept, whatever their program. A standalone node keeps accepting all.
+        let has_defaults_of_kafka_4 = config.kraft.is_some() && image.has_defaults_of_kafka_4();
         Self {
             config,
             own,
             all,
-            has_defaults_of_kafka_4: image.has_defaults_of_kafka_4(),
+            has_defaults_of_kafka_4,
         }
     }
 

@@ -24,6 +24,11 @@ pub fn log(report: &GroupRebalanceLogMessage) {
         RebalanceEvent::Empty => ("a group is empty after its rebalance", None),
         RebalanceEvent::Upgraded => ("a classic group has become a consumer group", None),
         RebalanceEvent::Downgraded => ("a consumer group becomes a classic group", None),
+        RebalanceEvent::TooManyMatches => (
+            "a group's regular expression subscribes to no topic, because the names that it matches exceed \
+             max.message.bytes of __consumer_offsets: raise that, or use a narrower expression",
+            None,
+        ),
         RebalanceEvent::Unsupported => (
             "refused to join or delete a share or streams group of Kafka 4: use another group.id, or \
              delete the group while Kafka is its coordinator",
@@ -47,7 +52,9 @@ pub fn log(report: &GroupRebalanceLogMessage) {
         (None, RebalanceEvent::Stable { members }) => {
             tracing::info!(%group, generation, members, "{what}{more}")
         }
-        (None, RebalanceEvent::Unsupported) => tracing::warn!(%group, "{what}{more}"),
+        (None, RebalanceEvent::TooManyMatches | RebalanceEvent::Unsupported) => {
+            tracing::warn!(%group, "{what}{more}")
+        }
         (None, _) => tracing::info!(%group, generation, "{what}{more}"),
     }
 }

@@ -11,7 +11,9 @@ use coordinator::group::request::{
     OffsetCommitWithSizeLimit, SingleGroupOffsetFetchRequest, TxnOffsetCommitWithSizeLimit,
 };
 use coordinator::state_machine::ProducerIdAndEpoch;
-use coordinator::transaction::{TxnMarkerWriteAttemptId, TxnMarkersToWrite, TxnTopicPartition};
+use coordinator::transaction::{
+    TransactionVersion, TxnMarkerWriteAttemptId, TxnMarkersToWrite, TxnTopicPartition,
+};
 use engine::TopicPartition;
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, ProducerEpoch, ProducerId, Uuid};
@@ -332,6 +334,7 @@ fn a_slow_partition_does_not_delay_the_markers_of_others() {
                 producer: PRODUCER,
                 result: TransactionResult::Commit,
                 coordinator_epoch: 0,
+                version: TransactionVersion::V0,
             };
             let partitions =
                 ["t", GroupCoordinator::TOPIC].map(|topic| (marker, topic, KEY.partition));
@@ -352,6 +355,7 @@ fn a_marker_waits_for_a_pending_image_that_may_have_its_partition() {
             producer: PRODUCER,
             result: TransactionResult::Commit,
             coordinator_epoch: LeaderEpoch(0),
+            version: TransactionVersion::V0,
             partitions: vec![TxnTopicPartition {
                 topic: "new".into(),
                 partition: PartitionIndex(0),

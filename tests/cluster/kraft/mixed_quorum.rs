@@ -21,7 +21,7 @@ mod long {
         short_timeouts: false,
         frequent_metadata: false,
         consumer_group: false,
-        copiers: false,
+        copiers: None,
         streams: false,
     };
 

@@ -14,7 +14,7 @@ fn stops_and_kills_lose_no_record() {
         short_timeouts: false,
         frequent_metadata: false,
         consumer_group: false,
-        copiers: false,
+        copiers: None,
         streams: false,
     };
     let mut load = Load::start_with(&cluster, options, LoadPace::of_this_check(), &[]);

@@ -20,10 +20,12 @@ mod older_copies;
 mod operations;
 mod rolling;
 mod secured_rolling;
+mod upgrade;
 
-use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, Network};
+use chiplog_tests::batch::FetchedBatch;
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, Network, stored_batches};
 use chiplog_tests::load::{Acks, Load, LoadOptions, LoadPace};
-use chiplog_tests::node::Setup;
+use chiplog_tests::node::{KafkaRelease, Setup};
 use chiplog_tests::records;
 
 use faults::Fault;
@@ -54,13 +56,40 @@ fn start_load_at(cluster: &Cluster, pace: LoadPace) -> Load {
     Load::start_with(cluster, all_clients(), pace, &[])
 }
 
+/// Starts the clients with the Java client of Kafka 4.3, which uses transactions of version 2 where it can.
+fn start_load_of_kafka_4(cluster: &Cluster, settings: &[(String, String)]) -> Load {
+    let options = LoadOptions {
+        copiers: Some(KafkaRelease::V4_3),
+        ..all_clients()
+    };
+    Load::start_with(cluster, options, LoadPace::Reduced, settings)
+}
+
+/// Checks that no node of Kafka has failed to replay what chiplog has written.
+fn assert_kafka_loads_all(cluster: &Cluster) {
+    for node in cluster.brokers() {
+        let is_fault = |line: &&str| {
+            line.contains("Encountered") && line.contains(" fault")
+                || line.contains("Failed to load")
+        };
+        assert_eq!(node.output().lines().find(is_fault), None);
+    }
+}
+
+/// Checks that the copiers' producers have had an epoch for each transaction.
+fn assert_transactions_had_version_2(cluster: &Cluster) {
+    let bytes = stored_batches(&cluster.log(1, "copied-0")).concat();
+    let epochs = FetchedBatch::all(&bytes).map(|it| it.producer_epoch());
+    assert!(epochs.max() > Some(10));
+}
+
 fn all_clients() -> LoadOptions {
     LoadOptions {
         acks: Acks::All,
         short_timeouts: false,
         frequent_metadata: false,
         consumer_group: true,
-        copiers: true,
+        copiers: Some(KafkaRelease::V3_9),
         streams: std::env::var_os("CHIPLOG_STREAMS").is_some(),
     }
 }

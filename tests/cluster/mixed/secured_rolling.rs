@@ -15,12 +15,11 @@ use std::time::Duration;
 
 use chiplog_tests::certificates::path;
 use chiplog_tests::cluster::{
-    BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, MetadataService,
+    BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, KraftRoles, MetadataService,
 };
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::java::{self, Tool, ToolOutput};
-use chiplog_tests::load::{Acks, Load, LoadOptions, LoadPace};
-use chiplog_tests::node::KafkaRelease;
+use chiplog_tests::load::{Load, LoadOptions, LoadPace};
 use chiplog_tests::paths::free_port;
 use chiplog_tests::raw::{PRODUCE, batch, produce};
 use chiplog_tests::secured_node::SecuredClient;
@@ -67,18 +66,16 @@ impl SecuredCluster {
     }
 
     /// The controller authorizes the requests that brokers forward, with the principal of their clients.
-    fn with_kraft(release: KafkaRelease) -> SecuredCluster {
+    fn with_kraft(mut quorum: KraftQuorumOptions) -> SecuredCluster {
         let both = include_str!("secured_kraft.properties");
         let add_user = |user: &str| {
             let credential = format!("{MECHANISM}=[name={user},password={PASSWORD}]");
             ["--add-scram".to_owned(), credential]
         };
-        let quorum = KraftQuorumOptions {
-            release,
-            format_arguments: USERS.map(add_user).concat(),
-            properties: fill_in_secrets(both),
-            ..KraftQuorumOptions::default()
-        };
+        quorum.format_arguments.extend(USERS.map(add_user).concat());
+        if quorum.roles == KraftRoles::Separate {
+            quorum.properties += &fill_in_secrets(both);
+        }
         SecuredCluster::start(MetadataService::Kraft(quorum), both)
     }
 
@@ -104,6 +101,14 @@ impl SecuredCluster {
         };
         secured.create_rights_and_topics();
         secured
+    }
+
+    /// Of the clusters here, only the one whose brokers are Kafka 4.3 has combined nodes.
+    fn has_kafka_4(&self) -> bool {
+        self.cluster
+            .quorum
+            .as_ref()
+            .is_some_and(|it| it.is_combined())
     }
 
     fn create_rights_and_topics(&self) {
@@ -284,17 +289,18 @@ impl SecuredCluster {
 /// The Java clients that copy all records in transactions use SASL_SSL, as a user with ACLs and quotas. The check of the
 /// history compares their copies with the originals.
 fn start_load(secured: &SecuredCluster) -> Load {
-    let options = LoadOptions {
-        acks: Acks::All,
-        short_timeouts: false,
-        frequent_metadata: false,
-        consumer_group: true,
-        copiers: true,
-        streams: false,
-    };
     let mut settings = SecuredClient::with_login(MECHANISM, "copier", PASSWORD).java_settings();
     let bootstrap = BROKERS.map(|id| secured.bootstrap(id)).join(",");
     settings.push(("bootstrap.servers".to_owned(), bootstrap));
+    if secured.has_kafka_4() {
+        let mut load = super::start_load_of_kafka_4(&secured.cluster, &settings);
+        load.add_group_of_kafka_4();
+        return load;
+    }
+    let options = LoadOptions {
+        streams: false,
+        ..super::all_clients()
+    };
     Load::start_with(&secured.cluster, options, LoadPace::Full, &settings)
 }
 
@@ -332,6 +338,9 @@ fn assert_brokers_become_chiplog_and_return(mut secured: SecuredCluster) {
         [BrokerKind::selected(), BrokerKind::Kafka].map(|kind| [1, 2, 3].map(|id| (id, kind)));
     let mut obeyed = Vec::new();
     for (step, (id, next)) in ids.concat().into_iter().enumerate() {
+        if secured.has_kafka_4() && step == BROKERS.len() {
+            secured.cluster.compact("__consumer_offsets");
+        }
         let cluster = &mut secured.cluster;
         let figures = load.measure(|| {
             match id {
@@ -348,8 +357,8 @@ fn assert_brokers_become_chiplog_and_return(mut secured: SecuredCluster) {
             cluster.wait_until_settled();
         });
         let controller = match cluster.quorum {
-            Some(_) => BrokerKind::Kafka,
-            None => cluster.kind(cluster.controller()),
+            Some(ref quorum) if !quorum.is_combined() => BrokerKind::Kafka,
+            _ => cluster.kind(cluster.active_controller()),
         };
         println!("broker {id} became {next:?}, under {controller:?}: {figures}");
         obeyed.extend(secured.assert_changes_apply(&format!("user-{step}"), [id, id % 3 + 1]));
@@ -364,11 +373,13 @@ fn assert_brokers_become_chiplog_and_return(mut secured: SecuredCluster) {
         }
     }
     load.finish(&secured.cluster);
+    super::assert_kafka_loads_all(&secured.cluster);
     let are_unchanged = secured.broker_files() == files;
     assert!(are_unchanged, "the files are unchanged");
 }
 
 mod long {
+    use chiplog_tests::cluster::KraftQuorumOptions;
     use chiplog_tests::node::KafkaRelease;
 
     use super::{SecuredCluster, assert_brokers_become_chiplog_and_return};
@@ -380,11 +391,22 @@ mod long {
 
     #[test]
     fn secured_brokers_become_chiplog_and_return_under_a_kraft_controller_of_kafka_3() {
-        assert_brokers_become_chiplog_and_return(SecuredCluster::with_kraft(KafkaRelease::V3_9));
+        let quorum = KraftQuorumOptions::default();
+        assert_brokers_become_chiplog_and_return(SecuredCluster::with_kraft(quorum));
     }
 
     #[test]
     fn secured_brokers_become_chiplog_and_return_under_a_kraft_controller_of_kafka_4() {
-        assert_brokers_become_chiplog_and_return(SecuredCluster::with_kraft(KafkaRelease::V4_3));
+        let quorum = KraftQuorumOptions {
+            release: KafkaRelease::V4_3,
+            ..KraftQuorumOptions::default()
+        };
+        assert_brokers_become_chiplog_and_return(SecuredCluster::with_kraft(quorum));
+    }
+
+    #[test]
+    fn secured_nodes_of_kafka_4_become_chiplog_and_return() {
+        let quorum = KraftQuorumOptions::combined_of_kafka_4();
+        assert_brokers_become_chiplog_and_return(SecuredCluster::with_kraft(quorum));
     }
 }

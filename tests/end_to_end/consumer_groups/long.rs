@@ -9,17 +9,17 @@ use super::*;
 use crate::librdkafka::{consumer, read_to_ends};
 use crate::segments::kafka_4;
 
-const HEARTBEAT: i16 = 68;
+pub const HEARTBEAT: i16 = 68;
 
 /// Appends a compact string; `None` is null.
-fn text(body: Body, value: Option<&str>) -> Body {
+pub fn text(body: Body, value: Option<&str>) -> Body {
     let length = value.map_or(0, |it| it.len() as u32 + 1);
     body.varint_unsigned(length)
         .raw(value.unwrap_or_default().as_bytes())
 }
 
 /// A body that begins with the tags of a flexible header, and the group.
-fn of_group(group: &str) -> Body {
+pub fn of_group(group: &str) -> Body {
     text(Body::new().i8(0), Some(group))
 }
 

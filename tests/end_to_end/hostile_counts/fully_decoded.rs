@@ -171,6 +171,12 @@ pub fn groups() -> Vec<Many> {
         },
         names("groups of DeleteGroups 0", 42),
         Many {
+            tail: Body::new().raw(&[0, 0]),
+            in_memory: &[STRING],
+            element: compact,
+            ..flexible("groups of ConsumerGroupDescribe 1", 69, 1)
+        },
+        Many {
             head: Body::new().string("g"),
             in_memory: &[72],
             element: |body, _| body.i16(0).i16(-1),

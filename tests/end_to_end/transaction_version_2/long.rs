@@ -1,12 +1,12 @@
 //! The tests with Kafka 4.3.1's broker or producer, and those that use up a producer's epochs.
 
 use std::fs;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
+use chiplog_tests::java::client_command_of_kafka_4;
 use chiplog_tests::node::{KafkaRelease, Target};
-use chiplog_tests::paths::kafka_4_class_path;
+use chiplog_tests::raw;
 use chiplog_tests::state::reach_sparingly;
-use chiplog_tests::{jvm, raw};
 
 use super::*;
 use crate::prepared_transactions::cut_last_batch;
@@ -96,12 +96,9 @@ impl Copier {
              --transactional-id copier --transaction-size 5 --enable-random-aborts",
             node.bootstrap()
         );
-        let mut java = Command::new("java");
-        java.args(jvm::kafka_4_options())
-            .arg("-cp")
-            .arg(kafka_4_class_path());
-        java.arg("org.apache.kafka.tools.TransactionalMessageCopier")
-            .args(options.split(' '));
+        let mut java =
+            client_command_of_kafka_4("org.apache.kafka.tools.TransactionalMessageCopier");
+        java.args(options.split(' '));
         Copier(
             java.stdout(Stdio::null())
                 .spawn()

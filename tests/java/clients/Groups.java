@@ -44,7 +44,12 @@ public final class Groups {
         settings.put("group.id", group);
         settings.put("enable.auto.commit", "false");
         settings.put("auto.offset.reset", "earliest");
-        settings.put("partition.assignment.strategy", "org.apache.kafka.clients.consumer." + assignor);
+        if (assignor.endsWith("Assignor")) {
+            settings.put("partition.assignment.strategy", "org.apache.kafka.clients.consumer." + assignor);
+        } else {
+            settings.put("group.protocol", "consumer");
+            settings.put("group.remote.assignor", assignor);
+        }
         settings.put("key.deserializer", StringDeserializer.class.getName());
         settings.put("value.deserializer", StringDeserializer.class.getName());
         settings.put("key.serializer", StringSerializer.class.getName());

@@ -33,7 +33,7 @@ fn a_rolling_restart_by_the_probes_gives_producers_no_error() {
         short_timeouts: false,
         frequent_metadata: false,
         consumer_group: false,
-        copiers: false,
+        copiers: None,
         streams: false,
     };
     let mut load = Load::start(&cluster, options);

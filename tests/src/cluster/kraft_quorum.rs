@@ -127,6 +127,19 @@ impl KraftQuorumOptions {
         }
     }
 
+    /// Combined nodes of Kafka 4.3.1, with all of its default features that chiplog has.
+    pub fn combined_of_kafka_4() -> Self {
+        let lacking = ["--feature=share.version=0", "--feature=streams.version=0"];
+        KraftQuorumOptions {
+            roles: KraftRoles::Combined,
+            release: KafkaRelease::V4_3,
+            release_version: "4.3",
+            format_arguments: lacking.map(String::from).to_vec(),
+            properties: "broker.session.timeout.ms=10000\nlog.cleaner.backoff.ms=1000\n".into(),
+            ..KraftQuorumOptions::default()
+        }
+    }
+
     /// Three controllers of chiplog.
     pub fn three_of_chiplog(roles: KraftRoles, voters: KraftVoterSource) -> Self {
         KraftQuorumOptions {
@@ -274,6 +287,11 @@ impl KraftQuorum {
     /// Whether the brokers are the controllers.
     pub fn is_combined(&self) -> bool {
         self.options.roles == KraftRoles::Combined
+    }
+
+    /// The release of Kafka's nodes, if the brokers are the controllers.
+    pub(super) fn combined_release(&self) -> Option<KafkaRelease> {
+        self.is_combined().then_some(self.options.release)
     }
 
     /// The host and port of a controller's listener.

@@ -23,8 +23,35 @@ impl Cluster {
         log.expect("the broker has a log of the partition")
     }
 
-    /// Checks that the replicas of all partitions, also of internal topics, have the same batches. No client may
-    /// write any more.
+    /// Waits until compaction has removed most records from all replicas of a topic that clients write to.
+    pub fn compact(&mut self, topic: &str) {
+        let alter = |change: &str| {
+            let command = format!("configs --alter --topic {topic} {change}");
+            self.run(self.controller(), &command).succeeded();
+        };
+        alter("--add-config segment.ms=1000,min.compaction.lag.ms=0,min.cleanable.dirty.ratio=0");
+        let described = self[self.controller()]
+            .describe()
+            .expect("the broker responds");
+        for partition in described.partitions.iter().filter(|it| it.topic == topic) {
+            let name = format!("{topic}-{}", partition.number);
+            for id in self.brokers.keys() {
+                reach_in_steps(POLL, &format!("{id} compacts {name}"), 2 * SOON, || {
+                    let bytes = stored_batches(&self.log(*id, &name)).concat();
+                    let batches: Vec<_> = FetchedBatch::all(&bytes).collect();
+                    let covered = batches
+                        .iter()
+                        .map(|it| it.last_offset() - it.base_offset() + 1);
+                    (2 * covered.sum::<i64>() < batches.last()?.last_offset()).then_some(())
+                });
+            }
+        }
+        alter("--delete-config segment.ms,min.compaction.lag.ms,min.cleanable.dirty.ratio");
+        self.compacted.push(topic.to_owned());
+    }
+
+    /// Checks that the replicas of all partitions, also of internal topics, have the same batches; after
+    /// [`Cluster::compact`] the same last one. No client may write any more.
     pub fn assert_replicas_are_equal(&self) {
         let described = self[self.controller()]
             .describe()
@@ -43,6 +70,9 @@ impl Cluster {
                 let is_complete = logs.iter().all(|log| log.last() == logs[0].last());
                 is_complete.then_some(logs)
             });
+            if self.compacted.contains(&partition.topic) {
+                continue;
+            }
             for (log, id) in logs.iter().zip(self.brokers.keys()) {
                 let differ = logs[0].iter().zip(log).find(|(one, other)| one != other);
                 assert_eq!(differ, None, "{name} on the first broker and on {id}");

@@ -90,7 +90,9 @@ fn check(history: &History) -> Vec<Anomaly> {
         checker.check_group(group, events);
     }
     checker.check_gaps();
-    checker.check_members();
+    for events in history.members.values() {
+        checker.check_members(events);
+    }
     checker.check_copies();
     checker.anomalies
 }
@@ -234,10 +236,10 @@ impl Checker<'_> {
         }
     }
 
-    fn check_members(&mut self) {
+    fn check_members(&mut self, events: &[MemberEvent]) {
         // For each partition: the highest acknowledged commit, and the offset below which all was read.
         let mut offsets = BTreeMap::<i32, (i64, i64)>::new();
-        for event in &self.history.members {
+        for event in events {
             let (MemberEvent::Read(partition, offset) | MemberEvent::Committed(partition, offset)) =
                 *event;
             let (committed, read) = offsets.entry(partition).or_default();
@@ -518,7 +520,7 @@ mod tests {
         );
         let found = |events: &[_]| {
             kinds(History {
-                members: events.to_vec(),
+                members: [("g", events.to_vec())].into(),
                 ..plain(&[0, 1])
             })
         };

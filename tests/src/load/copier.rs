@@ -17,7 +17,8 @@ use tempfile::NamedTempFile;
 use super::progress::ClientActivity;
 use super::{LoadContext, PARTITIONS, PLAIN, decode_value, reader, text};
 use crate::cluster::Cluster;
-use crate::java::{client_command, run_client};
+use crate::java::{client_command, client_command_of_kafka_4, run_client};
+use crate::node::KafkaRelease;
 use crate::state::SOON;
 
 /// The topic with the copies.
@@ -40,6 +41,7 @@ impl Copier {
     pub fn start(
         cluster: &Cluster,
         context: &Arc<LoadContext>,
+        release: KafkaRelease,
         settings: &[(String, String)],
     ) -> Copier {
         cluster.create_topic(COPIED, PARTITIONS);
@@ -47,7 +49,11 @@ impl Copier {
         let partitions = PARTITIONS.to_string();
         let fetch_wait_ms = FETCH_WAIT_MS * context.pace.slowdown();
         let log = NamedTempFile::new().expect("a temporary file can be made");
-        let mut process = client_command("Copier")
+        let mut command = match release {
+            KafkaRelease::V3_9 => client_command("Copier"),
+            KafkaRelease::V4_3 => client_command_of_kafka_4("Copier"),
+        };
+        let mut process = command
             .args([bootstrap, PLAIN, COPIED, &partitions])
             .args(COPIERS)
             .arg(format!("fetch.max.wait.ms={fetch_wait_ms}"))

@@ -9,16 +9,17 @@ use rdkafka::{Offset, TopicPartitionList};
 
 use super::history::MemberEvent;
 use super::progress::ClientActivity;
-use super::{GROUP, LoadContext, PLAIN};
+use super::{LoadContext, PLAIN};
 
 /// The time in which a member reads records before it commits.
 const BETWEEN_COMMITS: Duration = Duration::from_millis(100);
 
 /// Reads and commits until the group has reached the ends.
-pub fn run_member(context: &LoadContext) {
+pub fn run_member(context: &LoadContext, group: &'static str, protocol: &str) {
     let consumer: BaseConsumer = context
         .settings()
-        .set("group.id", GROUP)
+        .set("group.id", group)
+        .set("group.protocol", protocol)
         .set("enable.auto.commit", "false")
         .set("auto.offset.reset", "earliest")
         .create()
@@ -26,14 +27,21 @@ pub fn run_member(context: &LoadContext) {
     consumer.subscribe(&[PLAIN]).expect("a valid topic");
     let between_commits = BETWEEN_COMMITS * context.pace.slowdown();
     let mut is_committed = true;
-    while !has_reached_the_ends(context) {
+    let note = |event| {
+        context
+            .history()
+            .members
+            .entry(group)
+            .or_default()
+            .push(event)
+    };
+    while !has_reached_the_ends(context, group) {
         let begin = Instant::now();
         while let Some(rest) = between_commits.checked_sub(begin.elapsed()) {
             match consumer.poll(rest) {
                 None => break,
                 Some(Ok(message)) => {
-                    let read = MemberEvent::Read(message.partition(), message.offset());
-                    context.history().members.push(read);
+                    note(MemberEvent::Read(message.partition(), message.offset()));
                     is_committed = false;
                 }
                 Some(Err(error)) => context.count_error("consume", &error),
@@ -42,16 +50,11 @@ pub fn run_member(context: &LoadContext) {
         if !is_committed {
             match commit(&consumer) {
                 Ok(offsets) => {
-                    context
-                        .history()
-                        .members
-                        .extend(offsets.elements().iter().map(|it| {
-                            MemberEvent::Committed(
-                                it.partition(),
-                                it.offset().to_raw().expect("an offset"),
-                            )
-                        }));
-                    context.progress.succeed(ClientActivity::Commit(GROUP));
+                    for element in offsets.elements() {
+                        let offset = element.offset().to_raw().expect("an offset");
+                        note(MemberEvent::Committed(element.partition(), offset));
+                    }
+                    context.progress.succeed(ClientActivity::Commit(group));
                     is_committed = true;
                 }
                 Err(error) => context.count_error("commit", &error),
@@ -60,12 +63,12 @@ pub fn run_member(context: &LoadContext) {
     }
 }
 
-fn has_reached_the_ends(context: &LoadContext) -> bool {
+fn has_reached_the_ends(context: &LoadContext, group: &str) -> bool {
     context.ends.get().is_some_and(|ends| {
         let mut commits = ends
             .iter()
             .map(|(partition, end)| MemberEvent::Committed(*partition, *end));
-        commits.all(|commit| context.history().members.contains(&commit))
+        commits.all(|commit| context.history().members[group].contains(&commit))
     })
 }
 

@@ -80,8 +80,8 @@ pub struct History {
     pub sequence_errors: Vec<(Instant, i32, &'static str)>,
     /// For each writer that got this error, whether only Kafka returned it.
     pub is_kafka_at_fault: BTreeMap<&'static str, bool>,
-    /// The steps of all members of the consumer group, in their order.
-    pub members: Vec<MemberEvent>,
+    /// The steps of all members of each consumer group, in their order.
+    pub members: BTreeMap<&'static str, Vec<MemberEvent>>,
     /// The records of which each copier has committed copies, in the order of the copies.
     pub copies: BTreeMap<&'static str, Vec<Record>>,
 }
@@ -160,8 +160,10 @@ impl fmt::Display for History {
                 .iter()
                 .try_for_each(|event| writeln!(f, "group {group}: {event:?}"))?;
         }
-        for event in &self.members {
-            writeln!(f, "member: {event:?}")?;
+        for (group, events) in &self.members {
+            events
+                .iter()
+                .try_for_each(|event| writeln!(f, "member of {group}: {event:?}"))?;
         }
         for (copier, records) in &self.copies {
             records

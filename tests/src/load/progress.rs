@@ -63,6 +63,10 @@ impl LoadProgress {
         }
     }
 
+    pub(super) fn expect(&self, work: ClientActivity) {
+        self.successes().insert(work, Vec::new());
+    }
+
     /// Adds a success, if the work is expected.
     pub(super) fn succeed(&self, work: ClientActivity) {
         if let Some(times) = self.successes().get_mut(&work) {

@@ -8,7 +8,7 @@ use std::process::Command;
 use launch::{KAFKA, STORAGE_TOOL};
 
 use super::{Disk, Setup};
-use crate::paths::{chiplog_command, free_port, kafka_4_class_path, kafka_class_path};
+use crate::paths::{free_port, kafka_4_class_path, kafka_class_path};
 
 /// The cluster of a Kafka node that is its own controller.
 pub(super) const KAFKA_CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
@@ -27,7 +27,7 @@ pub enum Target {
     },
     /// Apache Kafka 3.9.1 as a broker whose settings name KRaft controllers.
     KafkaWithKraftControllers,
-    /// Apache Kafka as a KRaft controller that is no broker. Its setup has [`Setup::properties`].
+    /// Apache Kafka as a KRaft controller, which its settings may make a broker too.
     KafkaController(KafkaRelease),
 }
 
@@ -100,8 +100,8 @@ impl Target {
             return;
         }
         match self {
-            Target::Chiplog | Target::KafkaController(_) => {}
-            Target::KafkaWithKraftControllers => {
+            Target::Chiplog => {}
+            Target::KafkaWithKraftControllers | Target::KafkaController(_) => {
                 let listeners = format!("listeners=PLAINTEXT://127.0.0.1:{}\n", place.port);
                 write_kafka_properties(place, setup, &listeners);
             }
@@ -153,7 +153,7 @@ impl Target {
 }
 
 pub(super) fn chiplog_words(place: &NodeLocation<'_>, setup: &Setup) -> Vec<String> {
-    let mut words = vec![chiplog_command().display().to_string(), "serve".into()];
+    let mut words = vec![setup.program().display().to_string(), "serve".into()];
     let common = kafka_properties(place.directory);
     let common = setup.properties.as_ref().map(|_| &common);
     if let Some(path) = common.or(setup.file.as_ref()) {

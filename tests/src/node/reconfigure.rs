@@ -18,6 +18,11 @@ impl Node {
         self.rewrite_properties();
     }
 
+    /// Selects this build for the next start of a node whose setup is [`Setup::older`](super::Setup::older).
+    pub fn upgrade(&mut self) {
+        self.setup.older = None;
+    }
+
     /// The value of a property at the next start, if the setup has it.
     pub fn setting(&self, key: &str) -> Option<&str> {
         self.setup.value(key)

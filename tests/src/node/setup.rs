@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use super::Target;
-use crate::paths::free_port;
+use crate::paths::{chiplog_command, free_port};
 use crate::sandbox::Sandbox;
 use crate::wall_clock::WallClock;
 
@@ -16,6 +16,8 @@ pub struct Setup {
     pub(super) target: Option<Target>,
     /// Environment variables.
     pub(super) variables: Vec<(String, String)>,
+    /// The binary of chiplog, unless it is this build.
+    pub(super) older: Option<PathBuf>,
     pub(super) through: Vec<String>,
     pub(super) sandbox: Option<Sandbox>,
     pub(super) file: Option<PathBuf>,
@@ -43,6 +45,23 @@ impl Setup {
     pub fn of(mut self, target: Target) -> Setup {
         self.target = Some(target);
         self
+    }
+
+    /// Has chiplog format itself with the levels of Kafka 3.9, which can then open its directories.
+    pub fn for_kafka_3(self) -> Setup {
+        self.with("chiplog.format.release.version", "3.9")
+    }
+
+    /// Formats and starts chiplog with the binary that `CHIPLOG_OLDER_COMMAND` names, if it is set, until
+    /// [`Node::upgrade`](super::Node::upgrade).
+    pub fn older(mut self) -> Setup {
+        self.older = std::env::var_os("CHIPLOG_OLDER_COMMAND").map(Into::into);
+        println!("the older node is {}", self.program().display());
+        self
+    }
+
+    pub(super) fn program(&self) -> PathBuf {
+        self.older.clone().unwrap_or_else(chiplog_command)
     }
 
     /// Sets `listeners` and `advertised.listeners`. Kafka with KRaft also gets the listener CONTROLLER, which a later

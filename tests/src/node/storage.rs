@@ -4,7 +4,6 @@ use std::process::Command;
 
 use super::command_line::{KAFKA_CLUSTER_ID, NodeLocation, kafka_properties};
 use super::{Disk, KafkaRelease, Node, Setup, Target};
-use crate::command_line::chiplog;
 use crate::java::{self, Tool};
 
 impl Node {
@@ -50,17 +49,20 @@ pub(super) fn format(target: Target, place: &NodeLocation<'_>, setup: &Setup) {
     let mut words = vec!["storage", "format", "--config", &file];
     words.extend(setup.format_arguments.iter().map(String::as_str));
     match target {
-        Target::Chiplog => _ = chiplog(&words).succeeded(),
+        Target::Chiplog => succeed(Command::new(setup.program()).args(&words)),
         Target::KafkaController(release @ KafkaRelease::V4_3) => {
             let tool = format!(
                 "exec {} kafka.tools.StorageTool \"$@\"",
                 release.java("-Xmx256m")
             );
             // The first word becomes the name of the shell.
-            let ended = Command::new("sh").args(["-c", &tool]).args(&words).output();
-            let ended = ended.expect("a shell");
-            assert!(ended.status.success(), "{words:?}: {ended:?}");
+            succeed(Command::new("sh").args(["-c", &tool]).args(&words));
         }
         _ => _ = java::run(Tool::Storage, &words[1..]).succeeded(),
     }
+}
+
+fn succeed(command: &mut Command) {
+    let ended = command.output().expect("the program can be started");
+    assert!(ended.status.success(), "{command:?}: {ended:?}");
 }

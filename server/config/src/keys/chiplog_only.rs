@@ -7,7 +7,7 @@ use protocol::config_key::ConfigValidator::{Any, AtLeast, OneOf, OneOfAnyCase};
 use super::{READ_ONLY, row};
 
 /// The release with whose levels a node formats itself.
-const FORMAT_RELEASE_DEFAULT: &str = "3.9";
+const FORMAT_RELEASE_DEFAULT: &str = "4.3";
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = &[

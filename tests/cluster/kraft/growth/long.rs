@@ -2,14 +2,10 @@
 //! shrinks to one again, by the steps of docs/quorum.md. `CHIPLOG_OLDER_COMMAND` names the older binary. Without that
 //! variable it is this build.
 
-use std::fs;
-use std::os::unix::fs::symlink;
-use std::path::Path;
-
 use chiplog_tests::cluster::POLL;
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::node::Node;
-use chiplog_tests::paths::{chiplog_command, free_port};
+use chiplog_tests::paths::free_port;
 use chiplog_tests::records::write;
 use chiplog_tests::state::{SOON, reach_in_steps};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
@@ -22,16 +18,13 @@ use crate::kraft::voter_commands::{self, identity, run, wait_for_voters};
 fn an_older_directory_grows_and_shrinks_under_load() {
     let (ports, controller_ports) = ([(); 3].map(|()| free_port()), [(); 3].map(|()| free_port()));
     let bootstrap = ports.map(|it| format!("127.0.0.1:{it}")).join(",");
-    let installed = tempfile::tempdir().unwrap();
-    let binary = installed.path().join("chiplog");
-    let mut first = start_older(&binary, ports[0]);
+    let mut first = start_older(ports[0]);
     transact(&bootstrap, "first");
     let load = NumberedLoad::start(&bootstrap);
     load.wait_for_progress("on the older node");
 
     first.stop();
-    fs::remove_file(&binary).unwrap();
-    symlink(fs::canonicalize(chiplog_command()).unwrap(), &binary).unwrap();
+    first.upgrade();
     for (key, value) in quorum_settings(controller_ports[0], &controller_ports) {
         first.set(key, &value);
     }
@@ -93,17 +86,13 @@ fn an_older_directory_grows_and_shrinks_under_load() {
     });
 }
 
-/// Starts a standalone node from the link `binary`, and gives it topics, records and a group's offset.
-fn start_older(binary: &Path, port: u16) -> Node {
-    let older = std::env::var_os("CHIPLOG_OLDER_COMMAND").map_or_else(chiplog_command, Into::into);
-    println!("the standalone node is {}", older.display());
-    symlink(fs::canonicalize(older).expect("the binary exists"), binary).unwrap();
-    let link = binary.display().to_string();
+/// Starts a standalone node of the older binary, and gives it topics, records and a group's offset.
+fn start_older(port: u16) -> Node {
     let node = Node::start_with(
         setup(1)
             .on_port(port)
             .set("transaction.state.log.num.partitions", "2")
-            .through(&["sh", "-c", r#"shift; exec "$0" "$@""#, &link]),
+            .older(),
     );
     node.create_topic_with("t", 1, &[("retention.ms", "777000000")]);
     node.create_topic("transactions", 1);

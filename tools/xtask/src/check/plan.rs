@@ -18,6 +18,8 @@ const CLIENTS: &str = "tests/clients:clients";
 /// The tests that wait for a node's cleaner, which has a low priority. They run before all others.
 const WITH_CLEANER: &[(&str, &str)] = &[
     (MIXED, "stale_logs::"),
+    (MIXED, "long::nodes_of_kafka_4"),
+    (MIXED, "long::secured_nodes_of_kafka_4"),
     (END_TO_END, "compaction"),
     (END_TO_END, "segments::random::long::"),
 ];

@@ -34,9 +34,16 @@ pub fn node() -> Result<(), XtaskError> {
     npm_install("node", &source("node/package.json"))
 }
 
-/// franz-go, and the test program that uses it.
+/// franz-go, the test program that uses it, and its own tests.
 pub fn go() -> Result<(), XtaskError> {
-    go_build("go/franz-go", &source("go"), ".")
+    go_build(&["build"], "go/franz-go", &source("go"), ".")?;
+    let package = "github.com/twmb/franz-go/pkg/kgo";
+    go_build(
+        &["test", "-c", "-vet=off"],
+        "go/kgo-tests",
+        &source("go"),
+        package,
+    )
 }
 
 /// Older releases of sarama, kafka-go, kafka-python, kafkajs and librdkafka.
@@ -49,7 +56,12 @@ pub fn releases() -> Result<(), XtaskError> {
         pip_install(&kind("python"), &file("requirements.txt"), &[])?;
         pip_install(&kind("librdkafka"), &file("librdkafka.txt"), &any_wheel)?;
         npm_install(&kind("node"), &file("package.json"))?;
-        go_build(&kind("go/produce"), &source(year), "../produce.go")?;
+        go_build(
+            &["build"],
+            &kind("go/produce"),
+            &source(year),
+            "../produce.go",
+        )?;
     }
     Ok(())
 }
@@ -143,14 +155,20 @@ fn npm_install(kind: &str, package: &Path) -> Result<(), XtaskError> {
 }
 
 /// Builds `sources` with the versions of `module`, as `program` in target/clients.
-fn go_build(program: &str, module: &Path, sources: &str) -> Result<(), XtaskError> {
+fn go_build(
+    command: &[&str],
+    program: &str,
+    module: &Path,
+    sources: &str,
+) -> Result<(), XtaskError> {
     require_program("go", "version", "Go 1.26 or newer")?;
     let clients = target_directory().join("clients");
     // Go detects changes itself.
     succeed(
         Command::new("go")
-            .args(["build", "-C"])
+            .arg("-C")
             .arg(module)
+            .args(command)
             .arg("-o")
             .arg(clients.join(program))
             .arg(sources)

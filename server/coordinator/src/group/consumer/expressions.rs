@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::record::Change;
 use super::{ConsumerGroup, Resolved};
 use crate::group::context::GroupEventContext;
-use crate::group::logged_events::RebalanceCauseKind;
+use crate::group::logged_events::{RebalanceCauseKind, RebalanceEvent};
 use crate::group::{GroupActions, GroupCoordinator};
 use crate::time::CoordinatorTime;
 
@@ -14,6 +14,10 @@ use crate::time::CoordinatorTime;
 const INTERVAL_MS_MIN: i64 = 10_000;
 /// The same for a new expression.
 const NEW_INTERVAL_MS_MIN: i64 = 100;
+/// The length of a text in a record.
+const LENGTH_BYTES_MAX: usize = 2;
+/// An upper bound of a batch with the record of an expression, without its texts.
+const OVERHEAD_BYTES: usize = 128;
 
 /// The topics that a group's expressions match.
 #[derive(Clone, PartialEq, Debug)]
@@ -60,7 +64,14 @@ impl ConsumerGroup {
 
     fn resolve(&mut self, resolution: Resolution, context: &mut GroupEventContext<'_>) {
         let mut is_changed = false;
-        for (text, topics) in resolution.topics {
+        for (text, mut topics) in resolution.topics {
+            // A record that cannot be stored would stop the whole group.
+            let texts = topics.iter().map(String::as_str).chain([&*text, &*self.id]);
+            let bytes: usize = texts.map(|it| it.len() + LENGTH_BYTES_MAX).sum();
+            if bytes + OVERHEAD_BYTES > context.cluster.batch_bytes_max() {
+                self.report(RebalanceEvent::TooManyMatches, context);
+                topics.clear();
+            }
             let old = self.resolved.get(&text);
             let is_outdated =
                 old.is_some_and(|it| it.topics == topics || it.version > resolution.version);

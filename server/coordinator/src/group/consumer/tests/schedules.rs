@@ -223,6 +223,30 @@ fn expression_changes() {
 }
 
 #[test]
+fn an_expression_that_matches_too_much_stops_no_other_member() {
+    let mut harness = Harness::new();
+    let mut named = Client::new("1", "a");
+    let mut matching = Client {
+        expression: "b".into(),
+        ..Client::new("2", "")
+    };
+    harness.settle([&mut named, &mut matching]);
+    assert!(!matching.owned.is_empty());
+    let names = (0..100_000)
+        .map(|n| format!("topic-{n}"))
+        .chain(["b".into()]);
+    harness.send(Request::Resolved(Box::new(Resolution {
+        group: GROUP.into(),
+        member: "2".into(),
+        version: harness.topics.version(),
+        topics: vec![("b".into(), names.collect())],
+    })));
+    harness.store();
+    harness.settle([&mut named, &mut matching]);
+    assert!(matching.owned.is_empty() && !named.owned.is_empty());
+}
+
+#[test]
 fn an_older_epoch_commits_what_the_member_has_held_since() {
     let (mut harness, mut one, mut two, _) = revoking();
     harness.settle([&mut one, &mut two]);
