@@ -93,12 +93,6 @@ impl<'a> RequestHeader<'a> {
         e.i32(self.correlation_id);
         if version >= 1 {
             e.in_fixed_layout(|e| e.nullable_string(self.client_id.as_deref()));
-        } else if self
-            .client_id
-            .as_ref()
-            .is_none_or(|value| !value.is_empty())
-        {
-            e.not_in_version("client_id", version);
         }
         e.no_tags();
     }

@@ -26,7 +26,13 @@ fn long_lists_are_within_the_budget() {
         for version in layout.versions.low..=layout.versions.high {
             let frame = layout.frame(version, Fill::Many(MANY), &mut Rng::new(1));
             let is_from_peer = layout.kind == "response" || BETWEEN_BROKERS.contains(&key);
-            let budget_bytes = frame.len() * if is_from_peer { 16 } else { 4 };
+            let times = match key {
+                _ if is_from_peer => 16,
+                // The node decodes it whole, with a budget of its own.
+                ApiKey::OffsetFetch => 5,
+                _ => 4,
+            };
+            let budget_bytes = frame.len() * times;
             let mut d = WireDecoder::with_budget(&frame, budget_bytes);
             let result: Result<(), DecodeError> = match layout.kind.as_str() {
                 "request" => AnyRequest::decode(key, &mut d, version).map(drop),

@@ -5,8 +5,7 @@ use crate::layout;
 use std::collections::BTreeSet;
 
 const MESSAGES: &str = include_str!("../golden/messages.txt");
-/// The request and the response of Vote in version 2, which Kafka 3.9.1 cannot write.
-const LATER_VERSIONS: usize = 2;
+const MESSAGES_OF_KAFKA_4: &str = include_str!("../golden/messages_4.txt");
 
 pub fn from_hex(hex: &str) -> Vec<u8> {
     let digits: Vec<u8> = hex
@@ -22,7 +21,7 @@ pub fn from_hex(hex: &str) -> Vec<u8> {
 #[test]
 fn frames_of_kafka_round_trip() {
     let mut seen = BTreeSet::new();
-    for line in MESSAGES.lines() {
+    for line in MESSAGES.lines().chain(MESSAGES_OF_KAFKA_4.lines()) {
         let words: Vec<&str> = line.split(' ').collect();
         let [kind, key, version, hex] = words[..] else {
             panic!("not a message: {line}")
@@ -45,9 +44,5 @@ fn frames_of_kafka_round_trip() {
         .iter()
         .map(|layout| usize::try_from(layout.versions.high - layout.versions.low + 1).unwrap())
         .sum();
-    assert_eq!(
-        seen.len() + LATER_VERSIONS,
-        versions,
-        "every version that Kafka 3.9.1 has of a message is tested"
-    );
+    assert_eq!(seen.len(), versions, "every version of a message is tested");
 }

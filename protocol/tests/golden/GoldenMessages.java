@@ -1,6 +1,7 @@
-// Writes messages.txt: every message of Kafka 3.9.1 in every version, filled with arbitrary values
+// Writes every message of Kafka 3.9.1 or 4.3.1 in every version, filled with arbitrary values
 // and serialised by Kafka's own code. See README.md for how to run it.
 
+import java.lang.reflect.Array;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.ParameterizedType;
@@ -17,14 +18,14 @@ import org.apache.kafka.common.compress.Compression;
 import org.apache.kafka.common.errors.UnsupportedVersionException;
 import org.apache.kafka.common.metadata.MetadataRecordType;
 import org.apache.kafka.common.protocol.ApiMessage;
+import org.apache.kafka.common.protocol.ByteBufferAccessor;
 import org.apache.kafka.common.message.ApiMessageType;
 import org.apache.kafka.common.protocol.Message;
-import org.apache.kafka.common.protocol.MessageUtil;
-import org.apache.kafka.common.record.BaseRecords;
-import org.apache.kafka.common.record.MemoryRecords;
-import org.apache.kafka.common.record.SimpleRecord;
+import org.apache.kafka.common.protocol.ObjectSerializationCache;
+import org.apache.kafka.common.utils.AppInfoParser;
 
 public final class GoldenMessages {
+    private static final boolean IS_KAFKA_4 = AppInfoParser.getVersion().startsWith("4");
     private static final String[] DATA = {
         "org.apache.kafka.common.message.RequestHeaderData",
         "org.apache.kafka.common.message.ResponseHeaderData",
@@ -53,12 +54,6 @@ public final class GoldenMessages {
         "org.apache.kafka.coordinator.group.generated.GroupMetadataValue",
         "org.apache.kafka.coordinator.group.generated.OffsetCommitKey",
         "org.apache.kafka.coordinator.group.generated.OffsetCommitValue",
-        "org.apache.kafka.coordinator.group.generated.ShareGroupMemberMetadataKey",
-        "org.apache.kafka.coordinator.group.generated.ShareGroupMemberMetadataValue",
-        "org.apache.kafka.coordinator.group.generated.ShareGroupMetadataKey",
-        "org.apache.kafka.coordinator.group.generated.ShareGroupMetadataValue",
-        "org.apache.kafka.coordinator.group.generated.ShareGroupPartitionMetadataKey",
-        "org.apache.kafka.coordinator.group.generated.ShareGroupPartitionMetadataValue",
         "org.apache.kafka.coordinator.transaction.generated.TransactionLogKey",
         "org.apache.kafka.coordinator.transaction.generated.TransactionLogValue",
     };
@@ -73,7 +68,9 @@ public final class GoldenMessages {
 
     public static void main(String[] arguments) throws Exception {
         for (ApiMessageType api : ApiMessageType.values()) {
-            for (short v = api.lowestSupportedVersion(); v <= api.highestSupportedVersion(true); v++) {
+            // Those of 3.9 are drafts.
+            if (!IS_KAFKA_4 && api.name.contains("Share")) continue;
+            for (short v = api.lowestSupportedVersion(); v <= api.highestSupportedVersion(!IS_KAFKA_4); v++) {
                 print("request", Integer.toString(api.apiKey()), api.newRequest(), v);
                 print("response", Integer.toString(api.apiKey()), api.newResponse(), v);
             }
@@ -84,6 +81,7 @@ public final class GoldenMessages {
             }
         }
         for (String name : DATA) {
+            if (IS_KAFKA_4 && name.contains(".coordinator.")) continue;
             Class<?> type = Class.forName(name);
             ApiMessage first = (ApiMessage) type.getDeclaredConstructor().newInstance();
             for (short v = first.lowestSupportedVersion(); v <= first.highestSupportedVersion(); v++) {
@@ -91,6 +89,26 @@ public final class GoldenMessages {
                 print("data", type.getSimpleName(), message, v);
             }
         }
+        for (String coordinator : IS_KAFKA_4 ? List.of("group", "transaction") : List.<String>of()) {
+            String name = "org.apache.kafka.coordinator." + coordinator + ".generated.CoordinatorRecordType";
+            for (Object type : Class.forName(name).getEnumConstants()) {
+                ApiMessage key = (ApiMessage) type.getClass().getMethod("newRecordKey").invoke(type);
+                if (key.getClass().getSimpleName().startsWith("Legacy")) continue;
+                print("data", key.getClass().getSimpleName(), key, (short) 0);
+                Method newValue = type.getClass().getMethod("newRecordValue");
+                ApiMessage first = (ApiMessage) newValue.invoke(type);
+                for (short v = first.lowestSupportedVersion(); v <= first.highestSupportedVersion(); v++) {
+                    print("data", first.getClass().getSimpleName(), (ApiMessage) newValue.invoke(type), v);
+                }
+            }
+        }
+    }
+
+    private static ByteBuffer serialise(Message message, short version) {
+        ObjectSerializationCache cache = new ObjectSerializationCache();
+        ByteBuffer bytes = ByteBuffer.allocate(message.size(cache, version));
+        message.write(new ByteBufferAccessor(bytes), cache, version);
+        return bytes.flip();
     }
 
     private static void print(String kind, String key, ApiMessage message, short version)
@@ -105,13 +123,15 @@ public final class GoldenMessages {
     private static void printOne(String kind, String key, ApiMessage message, short version) {
         ByteBuffer bytes;
         try {
-            bytes = MessageUtil.toByteBuffer(message, version);
+            bytes = serialise(message, version);
         } catch (NullPointerException e) {
             // Left empty, some messages lack records that they must have.
             return;
         }
         StringBuilder line = new StringBuilder();
-        line.append(kind).append(' ').append(key).append(' ').append(version).append(' ');
+        // As in 3.9, the version of a record's key is the record's type.
+        short shown = IS_KAFKA_4 && key.endsWith("Key") ? message.apiKey() : version;
+        line.append(kind).append(' ').append(key).append(' ').append(shown).append(' ');
         while (bytes.hasRemaining()) {
             line.append(String.format("%02x", bytes.get()));
         }
@@ -135,7 +155,7 @@ public final class GoldenMessages {
             Object before = getter.invoke(message);
             set(message, setter);
             try {
-                MessageUtil.toByteBuffer(message, version);
+                serialise(message, version);
             } catch (UnsupportedVersionException e) {
                 setter.invoke(message, before);
             } catch (NullPointerException e) {
@@ -176,10 +196,7 @@ public final class GoldenMessages {
         if (raw == Uuid.class) return new Uuid(random.nextLong(), random.nextLong());
         if (raw == byte[].class) return bytes();
         if (raw == ByteBuffer.class) return ByteBuffer.wrap(bytes());
-        if (raw == BaseRecords.class) {
-            return MemoryRecords.withRecords(
-                Compression.NONE, new SimpleRecord(random.nextInt(1000), bytes(), bytes()));
-        }
+        if (raw.getSimpleName().equals("BaseRecords")) return records(raw.getPackageName());
         Object nested = raw.getDeclaredConstructor().newInstance();
         if (nested instanceof Collection) {
             Class<?> element =
@@ -194,6 +211,16 @@ public final class GoldenMessages {
             fill((Message) nested);
         }
         return nested;
+    }
+
+    /** The releases have these classes in different packages. */
+    private Object records(String inPackage) throws Exception {
+        Class<?> record = Class.forName(inPackage + ".SimpleRecord");
+        Object one = Array.newInstance(record, 1);
+        Array.set(one, 0, record.getConstructor(long.class, byte[].class, byte[].class)
+            .newInstance(random.nextInt(1000), bytes(), bytes()));
+        return Class.forName(inPackage + ".MemoryRecords")
+            .getMethod("withRecords", Compression.class, one.getClass()).invoke(null, Compression.NONE, one);
     }
 
     private String string() {

@@ -118,6 +118,10 @@ fn add_dropped_fields(old: &Value, new: &mut Value, later: Versions) -> Result<(
     for field in list(old, "fields") {
         if let Some(at) = fields.iter().position(|it| it["name"] == field["name"]) {
             add_dropped_fields(field, &mut fields[at], later)?;
+            // Kafka 4 has no need for this where it has dropped the versions without the field.
+            if field["ignorable"] == true {
+                fields[at]["ignorable"] = json!(true);
+            }
             next = at + 1;
         } else if versions(field, "versions")?.and(later).is_empty() {
             fields.insert(next, field.clone());
