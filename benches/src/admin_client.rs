@@ -12,11 +12,12 @@ use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-use client::ToolClientRequest;
+use client::{CoordinatorType, ToolClientRequest};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use protocol::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
+use protocol::messages::find_coordinator::FindCoordinatorRequest;
 use protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
@@ -304,6 +305,19 @@ impl BenchAdminClient {
         })
     }
 
+    /// Waits until `key` has a coordinator. The first request creates the coordinators' topic.
+    pub(crate) fn wait_for_coordinator(&mut self, of: CoordinatorType, key: &str) -> Result<()> {
+        let request = FindCoordinatorRequest {
+            key: key.into(),
+            key_type: of as i8,
+            ..Default::default()
+        };
+        retry(Nanos::now(), || {
+            let code = self.call(&request)?.error_code;
+            BenchError::rejected(|| format!("finding the coordinator of {key}"), code)
+        })
+    }
+
     fn api_versions(&mut self) -> Result<Vec<ApiVersion>> {
         let request = ApiVersionsRequest {
             client_software_name: frames::CLIENT_ID.into(),
@@ -366,7 +380,7 @@ impl UndecodedAdminResponse {
 }
 
 /// Repeats a request while it is rejected with a retriable error, until `LEADERS_WITHIN` after `begun`.
-fn retry<T>(begun: Nanos, mut request: impl FnMut() -> Result<T>) -> Result<T> {
+pub(crate) fn retry<T>(begun: Nanos, mut request: impl FnMut() -> Result<T>) -> Result<T> {
     loop {
         match request() {
             Err(error @ BenchError::Rejected { .. })

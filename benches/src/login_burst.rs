@@ -69,7 +69,7 @@ fn require_open(stream: &mut PlaintextOrTlsClientStream) -> io::Result<()> {
 }
 
 /// The usual soft limit is 1,024 files.
-fn raise_file_limit() -> Result<()> {
+pub(crate) fn raise_file_limit() -> Result<()> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let raised = Rlimit {
         current: maximum,

@@ -116,6 +116,11 @@ fn what_cannot_be_measured_is_refused_before_a_server_starts() {
             "run --side kafka --scenario shards",
             "only chiplog has shards",
         ),
+        ("run --scenario transactions", "Kafka 3 cannot run"),
+        (
+            "run --side chiplog --scenario large-group --cluster-partitions 1000",
+            "must exceed --group-members",
+        ),
         (
             "run --scenario sustained --sustained-minutes 0",
             "a number above 0",
@@ -143,8 +148,32 @@ fn what_cannot_be_measured_is_refused_before_a_server_starts() {
     }
 }
 
+#[test]
+fn a_member_joins_a_group_and_transactions_are_committed() {
+    measure_coordinators("chiplog");
+}
+
+fn measure_coordinators(side: &str) {
+    let (_, json) = ComparisonDirectory::new().succeed(&format!(
+        "run --scenario large-group,transactions --side {side} --warmup 0 --group-members 5 --cluster-partitions 20 \
+         --transactional-producers 2 --transaction-rate 20"
+    ));
+    for (scenario, metric) in [
+        ("large-group", "join to stable, ms"),
+        ("large-group", "broker CPU in the window, ms"),
+        ("transactions", "broker CPU-us/transaction"),
+    ] {
+        assert!(median(&json, scenario, metric, &side.replace('-', "_")) > 0.0);
+    }
+}
+
 mod long {
     use super::*;
+
+    #[test]
+    fn kafka_4_takes_a_member_and_commits_transactions() {
+        measure_coordinators("kafka-4");
+    }
 
     #[test]
     fn the_headline_marks_jvms_whose_warm_up_was_cut_short() {

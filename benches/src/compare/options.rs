@@ -52,7 +52,7 @@ pub struct BrokerComparisonBenchOptions {
     /// GB of values that each produce-max run sends and each consume run reads.
     #[arg(long, default_value_t = 3.0)]
     pub produce_gb: f64,
-    /// Duration of small and open-loop runs in seconds.
+    /// Duration of small, open-loop and transactions runs in seconds.
     #[arg(long, default_value_t = 10.0)]
     pub seconds: f64,
     /// Duration of the warm-up in seconds, for each load and broker.
@@ -94,9 +94,18 @@ pub struct BrokerComparisonBenchOptions {
     /// Numbers of partitions whose leader ends in fail-over and quorum runs.
     #[arg(long, value_delimiter = ',', default_value = "1,100,1000", value_parser = value_parser!(u32).range(1..))]
     pub led_partitions: Vec<u32>,
-    /// Number of partitions in large-cluster runs.
+    /// Number of partitions in large-cluster and large-group runs.
     #[arg(long, default_value_t = 10_000, value_parser = value_parser!(u32).range(1..))]
     pub cluster_partitions: u32,
+    /// Number of members before the join in large-group runs.
+    #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u32).range(1..))]
+    pub group_members: u32,
+    /// Number of producers in transactions runs.
+    #[arg(long, default_value_t = 16, value_parser = value_parser!(u32).range(1..))]
+    pub transactional_producers: u32,
+    /// Total transactions per second in transactions runs.
+    #[arg(long, default_value_t = 500, value_parser = value_parser!(u64).range(1..))]
+    pub transaction_rate: u64,
     /// Timeout of the brokers' sessions in fail-over, large-cluster and quorum runs.
     #[arg(long, default_value_t = 6_000, value_parser = value_parser!(u32).range(1_000..=60_000))]
     pub session_ms: u32,
@@ -196,7 +205,7 @@ impl BrokerComparisonBenchParticipant {
 impl BrokerComparisonBenchOptions {
     /// Checks that the selected scenarios can run with the selected participants and client.
     pub fn check(&self) -> Result<()> {
-        use BrokerComparisonBenchParticipant::Kafka4;
+        use BrokerComparisonBenchParticipant::{Kafka, Kafka4};
         let unusable = |said: String| Err(BenchError::Unusable(said));
         if self.client == Some(ComparedLoadClientKind::Java) {
             let mut with_load = self.scenarios.iter().filter(|it| !it.has_no_load());
@@ -214,6 +223,15 @@ impl BrokerComparisonBenchOptions {
         }
         if self.wants(BenchScenario::Shards) && self.broker_sides().all(|it| it.is_kafka()) {
             return unusable("only chiplog has shards: add --side chiplog".to_owned());
+        }
+        if self.wants_any(BenchScenario::needs_kafka_4) && self.sides().any(|it| it == Kafka) {
+            return unusable(
+                "Kafka 3 cannot run large-group or transactions: use --side chiplog,kafka-4"
+                    .to_owned(),
+            );
+        }
+        if self.wants(BenchScenario::LargeGroup) && self.cluster_partitions <= self.group_members {
+            return unusable("--cluster-partitions must exceed --group-members".to_owned());
         }
         // The scenarios of monitoring have only chiplog, whatever the sides are.
         let has_kafka = |it| {

@@ -51,6 +51,10 @@ pub enum BenchScenario {
     Counting,
     /// Scrapes of chiplog's metrics with many replicas, beside small-paced; not run by default.
     Scrape,
+    /// One more member joins a large group of the consumer protocol; not run by default.
+    LargeGroup,
+    /// Transactions of version 2 with one record each, at a fixed rate; not run by default.
+    Transactions,
     /// With franz-go: 200 MB/s for a minute, while segments of 256 MiB roll and retention deletes.
     Steady,
     /// With franz-go: 20,000 keyed records/s over 48 partitions, with a consumer at the tail.
@@ -115,6 +119,11 @@ impl BenchScenario {
         )
     }
 
+    /// Whether it needs a protocol that Kafka 3 does not have.
+    pub fn needs_kafka_4(self) -> bool {
+        matches!(self, Self::LargeGroup | Self::Transactions)
+    }
+
     /// Whether it runs clusters of three brokers.
     pub fn has_clusters(self) -> bool {
         self.is_replicated()
@@ -176,6 +185,8 @@ impl BenchScenario {
             Self::LoginBurst => "login-burst",
             Self::Counting => "counting",
             Self::Scrape => "scrape",
+            Self::LargeGroup => "large-group",
+            Self::Transactions => "transactions",
             Self::Steady => "steady",
             Self::SteadyMixed => "steady-mixed",
             Self::Keyed => "keyed",

@@ -3,6 +3,7 @@
 mod acls;
 mod alternating_slices;
 mod clusters;
+mod coordinators;
 mod monitoring;
 mod production;
 mod security;
@@ -124,6 +125,7 @@ impl BenchScenarioRunner<'_> {
         self.quorum()?;
         self.security()?;
         self.monitoring()?;
+        self.coordinators()?;
         self.single_nodes()?;
         self.production()?;
         // Last, because the disk may be busy with its deletions for a while.
@@ -140,6 +142,7 @@ impl BenchScenarioRunner<'_> {
             !with_own_brokers.contains(&it)
                 && !it.has_clusters()
                 && !it.is_of_security()
+                && !it.needs_kafka_4()
                 && !it.is_of_production()
         };
         if !self.options.wants_any(shares_brokers) {
