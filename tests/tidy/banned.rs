@@ -134,7 +134,11 @@ fn bans() -> Vec<Ban> {
             allowed_in_tests: true,
             ..ban(["SystemTime::", "now"], "take `now` as a parameter", pure)
         },
-        ban(["std::th", "read"], "pure code uses no threads", pure),
+        Ban {
+            // It only asks whether the test has failed.
+            except: &["server/coordinator/src/group/consumer/tests.rs"],
+            ..ban(["std::th", "read"], "pure code uses no threads", pure)
+        },
         ban(["std::n", "et"], "pure code uses no sockets", pure),
         ban(
             ["std::", "sync::Mutex"],

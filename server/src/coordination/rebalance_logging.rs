@@ -25,8 +25,8 @@ pub fn log(report: &GroupRebalanceLogMessage) {
         RebalanceEvent::Upgraded => ("a classic group has become a consumer group", None),
         RebalanceEvent::Downgraded => ("a consumer group becomes a classic group", None),
         RebalanceEvent::TooManyMatches => (
-            "a group's regular expression subscribes to no topic, because the names that it matches exceed \
-             max.message.bytes of __consumer_offsets: raise that, or use a narrower expression",
+            "a group's regular expression gets no new topics, because their names exceed max.message.bytes of \
+             __consumer_offsets, or its different subscriptions would have more than 100000: use a narrower expression",
             None,
         ),
         RebalanceEvent::Unsupported => (

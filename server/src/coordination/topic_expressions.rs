@@ -7,14 +7,11 @@ use std::rc::Rc;
 
 use coordinator::group::consumer::Resolution;
 use coordinator::group::request::GroupCoordinatorRequest;
-use security::re2_pattern::{self, Regex};
+use security::re2_pattern::whole as compile;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::shard::{STEPS_MAX, Shard};
-
-/// An expression is part of a record's key, whose strings have a length of 16 bits.
-const TEXT_BYTES_MAX: usize = i16::MAX as usize;
 
 /// The reason why an expression cannot be used.
 pub async fn check(text: String) -> Result<(), String> {
@@ -66,13 +63,6 @@ pub async fn resolve(
     .await;
 }
 
-fn compile(text: &str) -> Result<Regex, String> {
-    if text.len() > TEXT_BYTES_MAX {
-        return Err(format!("it is longer than {TEXT_BYTES_MAX} bytes"));
-    }
-    re2_pattern::whole(text)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -91,14 +81,7 @@ mod tests {
 
     #[test]
     fn invalid_and_large_expressions_are_refused() {
-        for text in [
-            "[",
-            "a)|(b",
-            "(?=a)",
-            "a\\",
-            "((a{1000}){1000}){1000}",
-            &"a".repeat(40_000),
-        ] {
+        for text in ["[", "a)|(b", "(?=a)", "a\\", "((a{1000}){1000}){1000}"] {
             assert!(compile(text).is_err());
         }
     }

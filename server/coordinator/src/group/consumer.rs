@@ -46,7 +46,7 @@ use writes::Writes;
 
 /// The members of a group, whatever `group.consumer.max.size` allows.
 pub const MEMBERS_MAX: usize = 20_000;
-/// The topic names in a group's subscriptions. Equal subscriptions count once.
+/// The topics that a group's subscriptions name or match. Equal subscriptions count once.
 pub const NAMES_MAX: usize = 100_000;
 /// The different expressions of a group.
 pub const EXPRESSIONS_MAX: usize = 100;

@@ -35,7 +35,7 @@ pub enum RebalanceEvent {
     Upgraded,
     /// A consumer group becomes a classic group.
     Downgraded,
-    /// The names that an expression matches do not fit into a record, so it matches none.
+    /// An expression matches too many topics, so it keeps those that it had.
     TooManyMatches,
     /// A request was refused, because it is a share group or a streams group.
     Unsupported,

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::record::Change;
-use super::{ConsumerGroup, Resolved};
+use super::{ConsumerGroup, NAMES_MAX, Resolved};
 use crate::group::context::GroupEventContext;
 use crate::group::logged_events::{RebalanceCauseKind, RebalanceEvent};
 use crate::group::{GroupActions, GroupCoordinator};
@@ -62,19 +62,46 @@ impl ConsumerGroup {
         }
     }
 
+    /// The topics of all different subscriptions, by name or by expression. The work of an assignment grows with them.
+    pub(super) fn subscribed_total(&self) -> usize {
+        let expressions = self.counts.expressions.iter();
+        let matched = expressions.map(|(text, interests)| interests * self.matches(text));
+        self.counts.names_total + matched.sum::<usize>()
+    }
+
+    pub(super) fn matches(&self, expression: &str) -> usize {
+        self.resolved
+            .get(expression)
+            .map_or(0, |it| it.topics.len())
+    }
+
+    /// Whether the group stays within its limit, and the record fits into a batch.
+    fn has_room_for(
+        &self,
+        text: &str,
+        topics: &BTreeSet<String>,
+        context: &GroupEventContext<'_>,
+    ) -> bool {
+        let interests = self.counts.expressions.get(text).unwrap_or(&0);
+        let added = interests * topics.len().saturating_sub(self.matches(text));
+        let texts = topics.iter().map(String::as_str).chain([text, &*self.id]);
+        let bytes: usize = texts.map(|it| it.len() + LENGTH_BYTES_MAX).sum();
+        (added == 0 || self.subscribed_total() + added <= NAMES_MAX)
+            && bytes + OVERHEAD_BYTES <= context.cluster.batch_bytes_max()
+    }
+
     fn resolve(&mut self, resolution: Resolution, context: &mut GroupEventContext<'_>) {
         let mut is_changed = false;
         for (text, mut topics) in resolution.topics {
-            // A record that cannot be stored would stop the whole group.
-            let texts = topics.iter().map(String::as_str).chain([&*text, &*self.id]);
-            let bytes: usize = texts.map(|it| it.len() + LENGTH_BYTES_MAX).sum();
-            if bytes + OVERHEAD_BYTES > context.cluster.batch_bytes_max() {
-                self.report(RebalanceEvent::TooManyMatches, context);
-                topics.clear();
-            }
             let old = self.resolved.get(&text);
+            if !self.has_room_for(&text, &topics, context) {
+                self.report(RebalanceEvent::TooManyMatches, context);
+                topics = old.map(|it| it.topics.clone()).unwrap_or_default();
+            }
+            // A version beyond the present one is that of a metadata log which was lost.
+            let newer = resolution.version + 1..=context.cluster.version();
             let is_outdated =
-                old.is_some_and(|it| it.topics == topics || it.version > resolution.version);
+                old.is_some_and(|it| it.topics == topics || newer.contains(&it.version));
             if is_outdated || !self.counts.expressions.contains_key(&text) {
                 continue;
             }

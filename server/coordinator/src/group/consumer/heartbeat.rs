@@ -170,10 +170,6 @@ fn check_form(
         ),
         (it.member_epoch < LEAVE_STATIC, "MemberEpoch is invalid."),
         (
-            it.group_id.len().max(it.member_id.len()) > i16::MAX as usize,
-            "GroupId and MemberId can't be longer than 32767 bytes.",
-        ),
-        (
             names.map(|it| it.len() + 2).sum::<usize>() > batch_bytes_max / 2,
             "SubscribedTopicNames can't be larger than half of max.message.bytes of __consumer_offsets.",
         ),

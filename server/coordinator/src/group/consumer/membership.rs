@@ -103,7 +103,8 @@ impl ConsumerGroup {
             return Ok(());
         }
         let freed = Some(old).filter(|it| counts.interests.get(*it) == Some(&1));
-        if counts.names_total - freed.map_or(0, |it| it.names.len()) + new.names.len() > NAMES_MAX {
+        let topics = |it: &Rc<Interest>| it.names.len() + self.matches(&it.expression);
+        if self.subscribed_total() - freed.map_or(0, topics) + topics(new) > NAMES_MAX {
             return full(NAMES_MAX, "topic names in different subscriptions");
         }
         let adds = new

@@ -33,6 +33,11 @@ const CURRENT: i16 = 8;
 const EXPRESSION: i16 = 16;
 const VALUE_VERSION: i16 = 0;
 
+/// Whether a record is that of [`Change::Current`].
+pub fn is_assignment(record: &CoordinatorRecord) -> bool {
+    record.key.starts_with(&CURRENT.to_be_bytes())
+}
+
 /// What one record says. `None` is a tombstone.
 #[derive(Clone, Debug)]
 pub enum Change {

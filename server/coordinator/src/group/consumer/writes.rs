@@ -4,14 +4,14 @@
 //! the changes. If an append fails, the waiting requests get an error, and its records are appended again with the next
 //! ones. No client has then seen a state that the log lacks, and memory needs no rollback.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::rc::Rc;
 
 use protocol::error::ErrorCode;
 
 use super::ConsumerGroup;
 use super::convert::Successor;
-use super::record::Change;
+use super::record::{Change, is_assignment};
 use crate::group::context::{GroupEventContext, GroupTimerKey};
 use crate::group::deadlines::GroupTimerDeadline;
 use crate::group::logged_events::{GroupRebalanceLogMessage, RebalanceEvent};
@@ -65,14 +65,23 @@ impl Writes {
             <= context.cluster.batch_bytes_max()
     }
 
-    /// Keeps the last record of each key, as compaction would. That bounds the memory while appends fail.
+    /// Keeps the last record of each key, which bounds the memory while appends fail. A member's earlier assignments become
+    /// one tombstone, since Kafka loads no log in which a partition gets its next owner before it is released.
     fn compact(&mut self) {
-        let mut keys = HashSet::new();
-        for record in std::mem::take(&mut self.records).into_iter().rev() {
-            if keys.insert(record.key.clone()) {
-                self.records.push_front(record);
+        let last: HashMap<_, _> = self
+            .records
+            .iter()
+            .map(|it| it.key.clone())
+            .zip(0..)
+            .collect();
+        let (mut released, mut at) = (HashSet::new(), 0..);
+        self.records.retain_mut(|record| {
+            if at.next() == Some(last[&record.key]) {
+                return true;
             }
-        }
+            record.value = None;
+            is_assignment(record) && released.insert(record.key.clone())
+        });
     }
 }
 

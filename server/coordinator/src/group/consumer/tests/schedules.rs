@@ -222,28 +222,78 @@ fn expression_changes() {
     assert!(one.epoch > epoch && one.owned.is_empty() && harness.group().resolved.is_empty());
 }
 
-#[test]
-fn an_expression_that_matches_too_much_stops_no_other_member() {
-    let mut harness = Harness::new();
-    let mut named = Client::new("1", "a");
-    let mut matching = Client {
-        expression: "b".into(),
-        ..Client::new("2", "")
-    };
-    harness.settle([&mut named, &mut matching]);
-    assert!(!matching.owned.is_empty());
-    let names = (0..100_000)
-        .map(|n| format!("topic-{n}"))
-        .chain(["b".into()]);
+/// Reports that the expression `b` matches that topic and `more`.
+fn resolve_b(harness: &mut Harness, version: i64, more: usize) {
+    let names = (0..more).map(|n| n.to_string()).chain(["b".into()]);
     harness.send(Request::Resolved(Box::new(Resolution {
         group: GROUP.into(),
-        member: "2".into(),
-        version: harness.topics.version(),
+        member: "1".into(),
+        version,
         topics: vec![("b".into(), names.collect())],
     })));
     harness.store();
-    harness.settle([&mut named, &mut matching]);
-    assert!(matching.owned.is_empty() && !named.owned.is_empty());
+}
+
+fn matching_b(id: &str, names: &str) -> Client {
+    Client {
+        expression: "b".into(),
+        ..Client::new(id, names)
+    }
+}
+
+#[test]
+fn an_expression_keeps_its_topics_if_it_matches_too_many() {
+    let mut harness = Harness::new();
+    harness.settle([&mut matching_b("1", "a"), &mut matching_b("2", "")]);
+    let version = harness.topics.version();
+    harness.topics.batch_bytes_max.set(2000);
+    resolve_b(&mut harness, version, 1000);
+    harness.topics.batch_bytes_max.set(1 << 20);
+    resolve_b(&mut harness, version, NAMES_MAX / 2);
+    assert_eq!(harness.group().matches("b"), 1);
+    resolve_b(&mut harness, version, NAMES_MAX / 3);
+    assert_eq!(
+        harness.try_beat(&mut matching_b("3", "c")),
+        Err(ErrorCode::GroupMaxSizeReached)
+    );
+    harness.beat(&mut matching_b("3", "a"));
+}
+
+#[test]
+fn expressions_find_topics_after_the_metadata_log_was_lost() {
+    let mut harness = Harness::new();
+    harness.settle([&mut matching_b("1", "")]);
+    resolve_b(&mut harness, 0, 1);
+    assert_eq!(harness.group().matches("b"), 1);
+    harness.topics.version.set(0);
+    resolve_b(&mut harness, 0, 1);
+    assert_eq!(harness.group().matches("b"), 2);
+}
+
+#[test]
+fn a_release_precedes_the_next_owner_after_failed_appends() {
+    let (mut harness, mut one) = (Harness::new(), Client::new("1", "a"));
+    let mut two = Client {
+        instance: Some("i".into()),
+        ..Client::new("2", "a")
+    };
+    harness.beat(&mut one);
+    harness.beat(&mut two);
+    harness.beat(&mut one);
+    for (client, epoch) in [(&one, one.epoch), (&two, two.epoch), (&two, -2), (&one, -1)] {
+        harness.send(
+            Client {
+                epoch,
+                ..client.clone()
+            }
+            .request(),
+        );
+        assert!(harness.finish(Err(ErrorCode::NotEnoughReplicas)));
+    }
+    harness.pass(1_000);
+    harness.store();
+    assert_eq!(harness.group().members["2"].current.assigned.len(), 3);
+    harness.assert_log_matches();
 }
 
 #[test]

@@ -176,8 +176,12 @@ impl Run {
     fn act(&mut self, at: usize) {
         let (process, harness) = (&mut self.processes[at], &mut self.harness);
         let client = &mut process.client;
-        if process.valid_until <= self.clock_ms {
+        if process.valid_until <= self.clock_ms && !client.owned.is_empty() {
             client.owned.clear();
+            // Only a join tells a classic member its partitions again.
+            if process.is_classic {
+                process.next = Some(client.join(self.rng.bits(), None));
+            }
         }
         let Some((token, sent_at)) = process.waiting else {
             if let Some(Request::Join(join)) = &mut process.next {
