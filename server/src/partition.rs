@@ -38,10 +38,11 @@ mod throttled_replicas;
 pub(crate) mod truncate_log;
 pub(crate) mod unflushed_writes;
 mod waiting_fetches;
+pub mod watched;
 mod write_appends;
 mod write_failures;
 
-use std::cell::{Ref, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -211,6 +212,8 @@ pub struct Partition {
     task_ended: LocalNotify,
     /// Notified when the number of waiting appends reaches that in [`LogFlushTaskState::Lingering`].
     linger_ended: LocalNotify,
+    /// See [`watched`].
+    is_watched: Cell<bool>,
 }
 
 struct PartitionMutableState {
@@ -302,6 +305,7 @@ impl Partition {
             state: RefCell::new(state),
             task_ended: LocalNotify::new(),
             linger_ended: LocalNotify::new(),
+            is_watched: Cell::new(false),
         })
     }
 

@@ -4,25 +4,34 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::maintenance::failed_directories;
+use crate::partition::watched;
 use crate::shard::{METADATA_SHARD, Shard, unwritable_partitions};
 
 /// How often deadlines are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// One in so many checks visits idle partitions too. With 10,000 of them that takes milliseconds.
+const CHECKS_PER_ROUND: usize = 20;
 
 /// Checks the shard's partitions for as long as the shard runs.
 pub async fn expire_forever(shard: Rc<Shard>) {
     let mut failed_directories = 0;
-    loop {
+    for number in (0..CHECKS_PER_ROUND).cycle() {
         ring::timer::sleep(CHECK_INTERVAL).await;
         failed_directories::check(&shard, &mut failed_directories);
         let now = ring::timer::now();
         if shard.id == METADATA_SHARD {
             shard.node.first_batches.expire(now);
         }
-        for partition in shard.partitions() {
+        let watched = watched::take();
+        let partitions = match number {
+            0 => shard.partitions(),
+            _ => Vec::from_iter(watched.iter().filter_map(|key| shard.partition(key))),
+        };
+        for partition in partitions {
             partition.expire(now);
             partition.report_hanging(now);
             unwritable_partitions::give_up(&shard, &partition);
+            partition.watch_if_waiting();
         }
         unwritable_partitions::follow_next_leaders(&shard);
     }

@@ -44,6 +44,7 @@ impl Partition {
                 state.fetches.mark_changed();
                 state.deletions.0.push((before, wait));
                 state.finish_deletions(completed);
+                self.watch_deadlines();
             }),
         }
     }
@@ -67,6 +68,10 @@ impl PartitionMutableState {
 }
 
 impl DeleteRecordsPurgatory {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Ends the deletions that `is_over` selects with an error.
     pub(super) fn fail(
         &mut self,

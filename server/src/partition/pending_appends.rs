@@ -147,6 +147,10 @@ impl UnacknowledgedAppends {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.unwritten.is_empty() && self.uncommitted.is_empty() && self.rejected_by.is_none()
+    }
+
     /// Ends the waits for the high watermark whose deadline has passed.
     pub(super) fn expire(&mut self, now: Instant, completed: &mut CompletedDelayedOperations) {
         if self.rejected_by.is_some_and(|deadline| deadline <= now) {

@@ -83,6 +83,7 @@ impl Partition {
 
     fn watch_disk(&self, place: Place, disk: MountedFileSystem) -> DiskWait<'_> {
         let since = ring::timer::now();
+        self.watch_deadlines();
         *place(&mut self.state.borrow_mut().disk_waits) = Some(DiskOperation { disk, since });
         DiskWait {
             partition: self,
