@@ -1,9 +1,10 @@
 //! Decides when a connection moves to the shard that owns its partitions, so that its requests need no other core.
 //!
-//! A follower moves at most once (`follower`). A producer moves whenever it keeps writing to one other shard
-//! (`producer`), unless it has also fetched: fetch sessions stay on their shard.
+//! A follower (`follower`) and a member of a consumer group (`member`) move at most once. A producer moves whenever it keeps
+//! writing to one other shard (`producer`). Neither a member nor a producer moves after a fetch: fetch sessions stay on their shard.
 
 mod follower;
+mod member;
 mod producer;
 
 use bytes::Bytes;
@@ -18,7 +19,7 @@ use crate::shard::{Shard, ShardId};
 #[derive(Default)]
 pub struct ShardAffinity {
     has_fetched: bool,
-    /// Whether a fetch has shown where the connection belongs.
+    /// Whether a fetch or a heartbeat has shown where the connection belongs.
     is_final: bool,
     streak: OwnerStreak,
     moved: MovedProducerCountGuard,
@@ -41,6 +42,11 @@ impl ShardAffinity {
             let to = self.streak.add(shard.id, owner)?;
             let counts = &shard.node.moved_producers;
             return self.moved.try_move(counts, shard.id.0, to.0).then_some(to);
+        }
+        if is_request_of(ApiKey::ConsumerGroupHeartbeat, frame) && !self.has_fetched {
+            let owner = member::coordinator_of(frame, shard)?;
+            self.is_final = true;
+            return (owner != shard.id).then_some(owner);
         }
         let preference = follower::shard_affinity_of(frame, |key| shard.owner_if_placed(key));
         self.is_final = preference != ShardPreference::Unknown;
