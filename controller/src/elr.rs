@@ -92,6 +92,11 @@ pub(crate) fn clear_record(topic: &str) -> MetadataRecord {
     MetadataRecord::ClearElr(ClearElrRecord { topic_name })
 }
 
+/// Whether a setting stays when AlterConfigs replaces all others. Kafka refuses every such request that omits it.
+pub fn is_required(image: &MetadataImage, kind: ConfigResourceType, key: &str) -> bool {
+    kind == ConfigResourceType::Broker && key == MIN_INSYNC_REPLICAS && image.has_elr()
+}
+
 /// Refuses a minimum for one broker, and the removal of the cluster's default, whose `broker` is empty.
 pub(crate) fn check_broker_setting(
     image: &MetadataImage,

@@ -39,6 +39,12 @@ pub fn first_features(metadata_level: i16, chosen: &[(&str, i16)]) -> Vec<Metada
     records.collect()
 }
 
+/// The first records of a node that formats itself. Eligible leader replicas stay in chiplog's own fields, since with
+/// Kafka's feature `min.insync.replicas` in its file would have no effect after the first start.
+pub fn own_first_features(metadata_level: i16) -> Vec<MetadataRecord> {
+    first_features(metadata_level, &[(ELR_VERSION, 0)])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{self, Write as _};
 
 use chiplog_tests::java::{Tool, ToolOutput, run, run_with_input};
-use chiplog_tests::node::Node;
+use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::raw::Body;
 use chiplog_tests::state::{SOON, reach};
 use tempfile::NamedTempFile;
@@ -110,7 +110,7 @@ fn client_quotas_survive_a_restart() {
 
 #[test]
 fn features_are_downgraded_only_without_loss() {
-    let node = Node::start();
+    let node = Node::start_with(Setup::new().for_kafka_3());
     let features = |arguments: &[&str]| ask(&node, Tool::Features, arguments);
     let level = || {
         let described = features(&["describe"]).succeeded();

@@ -135,7 +135,11 @@ fn assert_same(ours: &BTreeMap<String, Entry>, kafkas: &BTreeMap<String, Entry>)
 fn described_configs_match_kafka() {
     let setup = |target| {
         // Sets a static value, a synonym with a larger unit, and a password.
-        let setup = Setup::new().set("log.retention.bytes", "1073741824");
+        let setup = match target {
+            Target::Chiplog => Setup::new().for_kafka_3(),
+            _ => Setup::new(),
+        };
+        let setup = setup.set("log.retention.bytes", "1073741824");
         let setup = setup
             .set("log.retention.hours", "24")
             .set("log.roll.jitter.ms", "5");

@@ -19,9 +19,10 @@ use crate::librdkafka::{Sender, assert_all_delivered};
 const TOPIC: &str = "orders";
 const PARTITIONS: usize = 6;
 const NEW: &[(&str, &str)] = &[("group.protocol", "consumer")];
+/// With `cooperative-sticky` an assignment may have user data, which prevents a conversion as in Kafka.
 const CLASSIC: &[(&str, &str)] = &[
     ("heartbeat.interval.ms", "100"),
-    ("partition.assignment.strategy", "cooperative-sticky"),
+    ("partition.assignment.strategy", "range"),
 ];
 
 fn quick(setup: Setup) -> Setup {
@@ -151,7 +152,8 @@ fn an_application_is_rolled_to_the_new_protocol_and_back() {
 
 #[test]
 fn without_the_feature_the_log_says_how_to_get_it() {
-    let (node, mut application) = (Node::start(), Application::default());
+    let node = Node::start_with(Setup::new().for_kafka_3());
+    let mut application = Application::default();
     application.join(&node, TOPIC, NEW);
     node.wait_for_line(&["refused the heartbeat", "group.version=1"]);
 }

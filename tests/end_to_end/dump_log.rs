@@ -250,7 +250,7 @@ fn assert_same_dumps(node: &Node) {
 
 #[test]
 fn output_for_chiplog_files_matches_kafka() {
-    let mut node = Node::start_with(Setup::new().of(Target::Chiplog));
+    let mut node = Node::start_with(Setup::new().for_kafka_3().of(Target::Chiplog));
     fill(&node, compared_records());
     node.stop();
     assert_same_dumps(&node);

@@ -102,6 +102,33 @@ fn only_new_directories_get_the_levels_of_a_release() {
 }
 
 #[test]
+fn a_new_node_follows_its_own_min_insync_replicas() {
+    let mut node = standalone("4.3");
+    node.create_topic("t", 1);
+    node.stop();
+    node.start_again_with("min.insync.replicas", "2");
+    let settings = run(&node, "configs --describe --all --topic t").succeeded();
+    assert!(settings.contains(" min.insync.replicas=2 "), "{settings}");
+    run(
+        &node,
+        "configs --alter --broker 0 --add-config min.insync.replicas=1",
+    )
+    .succeeded();
+}
+
+#[test]
+fn replacing_all_defaults_keeps_the_minimum_of_eligible_replicas() {
+    const ALTER_CONFIGS: i16 = 33;
+    let node = standalone("4.3");
+    run(&node, "features upgrade --release-version 4.3").succeeded();
+    let defaults = Body::new().i32(1).i8(4).string("").i32(0).i8(0);
+    let mut response = node.connect().ask(ALTER_CONFIGS, 0, &defaults);
+    assert_eq!((response.i32(), response.i32(), response.i16()), (0, 1, 0));
+    let settings = run(&node, "configs --describe --broker-defaults").succeeded();
+    assert!(settings.contains("min.insync.replicas=1"), "{settings}");
+}
+
+#[test]
 fn version_2_of_update_features_applies_all_or_none() {
     const UPDATE_FEATURES: i16 = 57;
     const INVALID_UPDATE_VERSION: i16 = 95;

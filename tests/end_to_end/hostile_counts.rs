@@ -6,6 +6,7 @@ mod frames;
 mod fully_decoded;
 
 use std::io;
+use std::panic::{self, AssertUnwindSafe};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -144,9 +145,10 @@ pub fn with_concurrent_client<T>(
                 over.load(Ordering::Relaxed).then_some(())
             });
         });
-        let worked = work();
+        // The other connection must also end after a panic.
+        let worked = panic::catch_unwind(AssertUnwindSafe(work));
         over.store(true, Ordering::Relaxed);
-        worked
+        worked.unwrap_or_else(|cause| panic::resume_unwind(cause))
     })?;
     Ok((worked, Duration::from_micros(longest_us.into_inner())))
 }

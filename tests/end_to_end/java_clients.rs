@@ -56,9 +56,12 @@ fn java_groups_rebalance_and_resume() {
 }
 
 #[test]
-fn java_can_use_only_the_classic_group_protocol() {
-    let node =
-        Node::start_alone_or_in_cluster(Setup::new().set("group.initial.rebalance.delay.ms", "0"));
+fn java_has_only_classic_groups_at_the_levels_of_3_9() {
+    let node = Node::start_alone_or_in_cluster(
+        Setup::new()
+            .for_kafka_3()
+            .set("group.initial.rebalance.delay.ms", "0"),
+    );
     let rejection = "The version of API is not supported.";
     run_client("GroupProtocols", &[&node.bootstrap(), rejection]).succeeded();
 }

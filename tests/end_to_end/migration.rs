@@ -264,6 +264,7 @@ fn metadata_offsets(node: &Node, extension: &str) -> Vec<i64> {
 #[test]
 fn kafka_opens_a_truncated_metadata_log() {
     let setup = setup()
+        .for_kafka_3()
         .of(Target::Chiplog)
         .set("metadata.log.max.record.bytes.between.snapshots", "500")
         .set("metadata.log.segment.bytes", "1000")

@@ -51,7 +51,7 @@ fn offsets(dumped: &str) -> usize {
 #[test]
 fn zero_padding_is_harmless_after_a_kill() {
     let setup = Setup::new().set("node.id", "1").of(Target::Chiplog);
-    let mut node = Node::start_with(setup);
+    let mut node = Node::start_with(setup.for_kafka_3());
     node.create_topic_with("t", 1, &[("flush.messages", "1")]);
     write(&node);
     node.kill();

@@ -261,7 +261,15 @@ impl FeatureLevelChangeOptions {
         if let Some(release) = &self.release_version {
             let level = metadata_version_level(release)?;
             levels.push((METADATA_VERSION, level));
+            // Making a quorum dynamic cannot be undone, and is no part of Kafka 3.9's command.
+            let is_of_kafka_4 = level >= controller::features::KAFKA_4_LEVEL_MIN;
             for (name, level) in release_levels::default_levels(level) {
+                if name == KRAFT_VERSION && level > 0 && !is_of_kafka_4 {
+                    note!(
+                        "{KRAFT_VERSION} stays as it is. To make a static quorum dynamic, name it with --feature."
+                    );
+                    continue;
+                }
                 if level > 0 || upgrade_type != UPGRADE {
                     levels.push((name, level));
                 }

@@ -133,7 +133,7 @@ impl ResourceType {
                 DescribeConfigs,
                 AlterConfigs,
             ],
-            Self::Group => &[Read, Delete, Describe],
+            Self::Group => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
             Self::Cluster => &[
                 Create,
                 Alter,

@@ -6,6 +6,22 @@ use super::ValidatedConfigValues;
 
 const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
 const POLICY: &str = "group.consumer.migration.policy";
+/// The keys of a default and of its bounds.
+const SESSION_TIMEOUT: [&str; 3] = [
+    "group.consumer.session.timeout.ms",
+    "group.consumer.min.session.timeout.ms",
+    "group.consumer.max.session.timeout.ms",
+];
+const HEARTBEAT_INTERVAL: [&str; 3] = [
+    "group.consumer.heartbeat.interval.ms",
+    "group.consumer.min.heartbeat.interval.ms",
+    "group.consumer.max.heartbeat.interval.ms",
+];
+const ASSIGNMENT_INTERVAL: [&str; 3] = [
+    "group.consumer.assignment.interval.ms",
+    "group.consumer.min.assignment.interval.ms",
+    "group.consumer.max.assignment.interval.ms",
+];
 
 /// The keys `group.consumer.*`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,19 +76,18 @@ impl ConsumerGroupSettings {
             may_upgrade: allows("upgrade"),
             may_downgrade: allows("downgrade"),
             expression_refresh_ms: values.whole("group.consumer.regex.refresh.interval.ms"),
-            session_timeout: GroupDuration::of(values, "session.timeout.ms"),
-            heartbeat_interval: GroupDuration::of(values, "heartbeat.interval.ms"),
-            assignment_interval: GroupDuration::of(values, "assignment.interval.ms"),
+            session_timeout: GroupDuration::of(values, SESSION_TIMEOUT),
+            heartbeat_interval: GroupDuration::of(values, HEARTBEAT_INTERVAL),
+            assignment_interval: GroupDuration::of(values, ASSIGNMENT_INTERVAL),
         }
     }
 }
 
 impl GroupDuration {
-    fn of(values: &ValidatedConfigValues, name: &str) -> Self {
-        let [default, min, max] = ["", "min.", "max."]
-            .map(|bound| values.whole(&format!("group.consumer.{bound}{name}")) as i32);
+    fn of(values: &ValidatedConfigValues, keys: [&str; 3]) -> Self {
+        let [default, min, max] = keys.map(|key| values.whole(key) as i32);
         Self {
-            key: format!("consumer.{name}"),
+            key: keys[0].trim_start_matches("group.").to_owned(),
             default,
             min,
             max,

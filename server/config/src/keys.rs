@@ -68,7 +68,10 @@ const GROUPS: [&[ConfigKey]; 14] = [
 
 /// Keys that are only described if they are set.
 const HIDDEN: &[&str] = &[
+    "add.partitions.to.txn.retry.backoff.max.ms",
+    "add.partitions.to.txn.retry.backoff.ms",
     "controller.quorum.auto.join.enable",
+    "cordoned.log.dirs",
     "group.consumer.assignment.interval.ms",
     "group.consumer.max.assignment.interval.ms",
     "group.consumer.migration.policy",

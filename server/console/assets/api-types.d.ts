@@ -154,6 +154,7 @@ interface GroupJson extends LagJson {
 }
 
 interface GroupDetailJson extends GroupJson {
+  type: string;
   assignor: string;
   lagByTopic: ({ topic: string; partitions: number } & LagJson)[];
   warnings: string[];

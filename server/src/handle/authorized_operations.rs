@@ -1,6 +1,7 @@
 //! The operations that a client is authorized for, as bit fields in responses (KIP-430). Without an
 //! authorizer these are all operations of the resource.
 
+use controller::MetadataImage;
 use controller::acls::ResourceType;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
@@ -13,9 +14,15 @@ pub fn of_topic(authorizer: &RequestAuthorizer, name: &str) -> i32 {
     bit_field(authorizer, AclResource::Topic(name), ResourceType::Topic)
 }
 
-/// The client's operations on a group.
-pub fn of_group(authorizer: &RequestAuthorizer, id: &str) -> i32 {
-    bit_field(authorizer, AclResource::Group(id), ResourceType::Group)
+/// The client's operations on a group. Those on its settings are shown at the levels of Kafka 4.
+pub fn of_group(authorizer: &RequestAuthorizer, id: &str, image: &MetadataImage) -> i32 {
+    let of_settings =
+        1 << AclOperation::DescribeConfigs as i32 | 1 << AclOperation::AlterConfigs as i32;
+    let all = bit_field(authorizer, AclResource::Group(id), ResourceType::Group);
+    match image.has_defaults_of_kafka_4() {
+        true => all,
+        false => all & !of_settings,
+    }
 }
 
 /// The client's operations on the cluster; none are shown without Describe.

@@ -24,6 +24,10 @@ mod long {
         cluster.brokers_mut().for_each(|it| it.upgrade());
         restart_all(&mut cluster, &load);
         assert_has(&cluster, "metadata.version", "3.9-IV0");
+        cluster
+            .run(1, "features upgrade --release-version 3.9")
+            .succeeded();
+        assert_has(&cluster, "kraft.version", "0");
         assert_has(&cluster, "transaction.version", "0");
 
         let change = |cluster: &Cluster, load: &Load, how: &str| {

@@ -150,7 +150,7 @@ fn console_consumer_output_matches_kafka() {
 
 #[test]
 fn console_consumers_resume_from_committed_offsets() {
-    let node = Node::start_with(one_partition_of_offsets());
+    let node = Node::start_with(one_partition_of_offsets().for_kafka_3());
     node.create_topic("words", 2);
     produce(&node, "words", "a:1\nb:2\nc:3\nd:4\ne:5\nf:6\n");
     let bootstrap = node.bootstrap();

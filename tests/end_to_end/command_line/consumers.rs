@@ -221,6 +221,7 @@ fn output_for_old_message_formats_matches_kafka() {
 #[test]
 fn formatters_for_internal_topics_match_kafka() {
     let setup = one_partition_of_offsets()
+        .for_kafka_3()
         .set("transaction.state.log.num.partitions", "1")
         .set("transaction.state.log.replication.factor", "1")
         .set("transaction.state.log.min.isr", "1");

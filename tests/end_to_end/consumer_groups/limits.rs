@@ -32,6 +32,9 @@ fn error_of(client: &mut Connection, body: &Body) -> i16 {
 #[test]
 fn heartbeats_past_a_limit_are_refused() -> io::Result<()> {
     let setup = quick(Setup::new()).set("num.shards", "1");
+    // The members send no second heartbeat.
+    let setup = setup.set("group.consumer.max.session.timeout.ms", "3600000");
+    let setup = setup.set("group.consumer.session.timeout.ms", "3600000");
     let node = Node::start_with(setup.set("group.consumer.max.size", "200"));
     let mut client = node.connect();
     client.ask(FIND_COORDINATOR, 0, &Body::new().string("first"));
@@ -70,7 +73,7 @@ fn heartbeats_past_a_limit_are_refused() -> io::Result<()> {
             "a long heartbeat",
             vec![(join("g", 0, 500_000, None), INVALID_REQUEST)],
         ),
-        ("a long expression", of_expression(&"a".repeat(40_000))),
+        ("a deep expression", of_expression(&"(".repeat(30_000))),
         (
             "a large expression",
             of_expression("((a{1000}){1000}){1000}"),

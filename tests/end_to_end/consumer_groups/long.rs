@@ -204,11 +204,14 @@ fn a_live_group_goes_from_kafka_to_chiplog_and_back() {
         "configs --bootstrap-server {server} --alter --topic __consumer_offsets --add-config segment.ms=1,min.cleanable.dirty.ratio=0"
     );
     chiplog(&alter.split(' ').collect::<Vec<_>>()).succeeded();
-    application.members.pop();
-    application.settle(&node);
     application.join(&node, TOPIC, NEW);
+    application.settle(&node);
+    application.members.remove(1);
     let before = application.settle(&node);
-    node.wait_for_line(&["compacted a log", "__consumer_offsets"]);
+    let list = node
+        .log_directory()
+        .join("__consumer_offsets-0/chiplog.batches");
+    reach("the log is compacted", SOON, || list.exists().then_some(()));
     node.stop();
     node.start_again_as(Target::KafkaController(KafkaRelease::V4_3));
     assert_eq!(application.settle(&node), before);

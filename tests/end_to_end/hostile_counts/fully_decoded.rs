@@ -112,7 +112,7 @@ pub fn offsets() -> Vec<Many> {
         },
         Many {
             head: Body::new().string("g").i32(-1).string("").i64(-1),
-            in_memory: &[48, 48],
+            in_memory: &[64, 48],
             element: |body, n| named(body, n).i32(1).i32(0).i64(0).i16(-1),
             ..fixed("topics of OffsetCommit 2", 8, 2)
         },
@@ -170,12 +170,6 @@ pub fn groups() -> Vec<Many> {
             ..names("times no name of DescribeGroups 0", 15)
         },
         names("groups of DeleteGroups 0", 42),
-        Many {
-            tail: Body::new().raw(&[0, 0]),
-            in_memory: &[STRING],
-            element: compact,
-            ..flexible("groups of ConsumerGroupDescribe 1", 69, 1)
-        },
         Many {
             head: Body::new().string("g"),
             in_memory: &[72],

@@ -113,7 +113,7 @@ fn kafka_opens_moved_logs() {
     let settings = Setup::new()
         .set("log.dirs", "data,more")
         .set("node.id", "1");
-    let mut node = Node::start_with(settings);
+    let mut node = Node::start_with(settings.for_kafka_3());
     node.create_topic("swapped", 1);
     let sender = Sender::to(&node, &[("enable.idempotence", "true")]);
     (0..1_000).for_each(|number| send(&sender, "swapped", number));
@@ -210,7 +210,7 @@ fn the_metadata_records_the_directory_of_each_log() -> io::Result<()> {
     let settings = Setup::new()
         .set("log.dirs", "data,more,most")
         .set("node.id", "1");
-    let mut node = Node::start_with(settings);
+    let mut node = Node::start_with(settings.for_kafka_3());
     node.create_topic("t", 6);
     if node.target() == Target::Chiplog {
         node.stop();

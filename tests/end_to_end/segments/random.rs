@@ -24,7 +24,11 @@ mod long {
     #[test]
     fn chiplog_and_kafka_serve_repaired_partitions() {
         let topics = ["delete", "compact"];
-        let mut node = written_by(setup().set("node.id", "1"), &topics, "segment.bytes");
+        let mut node = written_by(
+            setup().set("node.id", "1").for_kafka_3(),
+            &topics,
+            "segment.bytes",
+        );
         let repaired = topics.map(|topic| damage_and_repair(&node, topic));
         node.set("log.cleaner.enable", "false");
         for target in [Target::Kafka, Target::Chiplog] {

@@ -37,14 +37,17 @@ public final class GroupResponses {
     private static final String[] ALL = {"range", "roundrobin"};
 
     private final String bootstrap;
+    /** The lowest version of OffsetCommit that the nodes have. */
+    private final int firstCommit;
     private String scenario;
 
-    private GroupResponses(String bootstrap) {
+    private GroupResponses(String bootstrap, int firstCommit) {
         this.bootstrap = bootstrap;
+        this.firstCommit = firstCommit;
     }
 
     public static void main(String[] words) throws Exception {
-        GroupResponses responses = new GroupResponses(words[0]);
+        GroupResponses responses = new GroupResponses(words[0], Integer.parseInt(words[1]));
         responses.beginning();
         for (int version = 0; version <= ApiKeys.JOIN_GROUP.latestVersion(); version++) {
             responses.life(version);
@@ -175,7 +178,7 @@ public final class GroupResponses {
             ApiMessage commit = commit(group, (Integer) of[0], (String) of[1], 7, "t", 0, "");
             say("commit of another", wire.ask(ApiKeys.OFFSET_COMMIT, 7, commit));
         }
-        for (int of = 1; of <= ApiKeys.OFFSET_COMMIT.latestVersion(); of++) {
+        for (int of = Math.max(1, firstCommit); of <= ApiKeys.OFFSET_COMMIT.latestVersion(); of++) {
             ApiMessage commit = commit(group, generation, member, of, "t", of % 4, "by " + of);
             say("commit " + of, wire.ask(ApiKeys.OFFSET_COMMIT, of, commit));
         }
@@ -300,7 +303,7 @@ public final class GroupResponses {
     private void offsets() throws Exception {
         scenario = "offsets";
         try (Wire wire = new Wire(bootstrap)) {
-            for (int version = 0; version <= ApiKeys.OFFSET_COMMIT.latestVersion(); version++) {
+            for (int version = firstCommit; version <= ApiKeys.OFFSET_COMMIT.latestVersion(); version++) {
                 for (String topic : new String[] {"t", "unknown"}) {
                     ApiMessage commit = commit("offsets", -1, "", version, topic, version % 4, "m" + version);
                     say("commit " + version, wire.ask(ApiKeys.OFFSET_COMMIT, version, commit));

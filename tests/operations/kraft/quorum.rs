@@ -104,8 +104,9 @@ fn describe_like_kafka(cluster: &Cluster) {
 fn change_features(cluster: &Cluster) {
     for connect in both_ways(cluster) {
         let arguments = [connect.as_str(), "describe"];
-        let described =
-            assert_same_normalized(Tool::Features, "features", &arguments, without_progress);
+        // The tool of Kafka 3.9 has no name for the highest level.
+        let normalize = |output: &str| without_progress(output).replace("UNKNOWN 30", "4.3-IV0");
+        let described = assert_same_normalized(Tool::Features, "features", &arguments, normalize);
         assert!(
             described
                 .succeeded()

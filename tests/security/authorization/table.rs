@@ -67,7 +67,7 @@ fn rows(text: &str) -> Vec<String> {
 
 #[test]
 fn a_standalone_node_authorizes_every_api() {
-    let secured = AuthorizingNode::standalone(Target::selected(), Setup::new());
+    let secured = AuthorizingNode::standalone(Target::selected(), Setup::new().for_kafka_3());
     compare(&secured, &[BOTH_MODES, STANDALONE], &[]);
 }
 

@@ -12,7 +12,7 @@ use client::note;
 use config::NodeStorageSettings;
 use controller::MetadataRecord;
 use controller::image::METADATA_VERSION;
-use controller::release_levels::first_features;
+use controller::release_levels::own_first_features;
 use engine::directory::format::FormattedLogDirectoryFiles;
 use engine::{MetaProperties, MetaPropertiesVersion, identity_file};
 use protocol::ids::{BrokerId, Uuid};
@@ -214,7 +214,7 @@ impl<'a> LogDirectoryFormatPlan<'a> {
             cluster_id,
             node: settings.node_id().ok_or_else(no_id)?,
             metadata_version_level: settings.level_of_new_cluster(),
-            features: first_features(settings.level_of_new_cluster(), &[]),
+            features: own_first_features(settings.level_of_new_cluster()),
             credentials: BootstrapScramCredentials::default(),
             initial_voters: None,
         })

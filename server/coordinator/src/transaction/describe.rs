@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use protocol::error::ErrorCode;
-use protocol::ids::ProducerId;
+use protocol::ids::{ProducerId, TimestampMs};
 use protocol::messages::{describe_transactions, list_transactions};
 
-use super::TxnCoordinatorResponse;
 use super::metadata::TransactionMetadata;
 use super::state::TransactionState;
 use super::transactional_ids::TransactionCoordinator;
+use super::{TransactionVersion, TxnCoordinatorResponse};
 use crate::page::{GroupOrTxnListingPage, page_of};
 use crate::time::{CoordinatorExpiryVerdict, CoordinatorTime};
 
@@ -84,7 +84,13 @@ impl TransactionCoordinator {
             transactional_id: Cow::Owned(id.to_owned()),
             transaction_state: Cow::Borrowed(metadata.state.name()),
             transaction_timeout_ms: metadata.timeout_ms,
-            transaction_start_time_ms: metadata.started.wall.0,
+            transaction_start_time_ms: match metadata.state {
+                // Kafka 3.9 shows the time of the last transaction.
+                TransactionState::Empty if self.level != TransactionVersion::V0 => {
+                    TimestampMs::NONE.0
+                }
+                _ => metadata.started.wall.0,
+            },
             producer_id: metadata.producer.id.0,
             producer_epoch: metadata.producer.epoch.0,
             topics,

@@ -477,6 +477,7 @@ impl ResourceConfigChanges {
                 let removed = before
                     .keys()
                     .filter(|key| keys.iter().all(|(k, _)| k != *key));
+                let removed = removed.filter(|key| !elr::is_required(image, kind, key));
                 let removed = removed.map(|key| (key.clone(), KeyChange::Delete));
                 let set = keys.iter().map(|(key, value)| {
                     let value = value.clone().unwrap_or_default();

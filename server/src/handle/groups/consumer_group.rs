@@ -223,7 +223,8 @@ async fn describe_one(
         authorizer.check(AclOperation::Describe, AclResource::Topic(topic))?;
     }
     if with_operations && described.error_code == ErrorCode::None.code() {
-        described.authorized_operations = authorized_operations::of_group(authorizer, id);
+        described.authorized_operations =
+            authorized_operations::of_group(authorizer, id, &shard.image());
     }
     Ok(described)
 }

@@ -46,7 +46,13 @@ pub async fn handle(
             .map(|id| (id, Err(ErrorCode::GroupAuthorizationFailed)));
         for (id, result) in responses.into_iter().chain(denied) {
             let result = result.map(|it| in_version(it, version));
-            let described = described(&authorizer, &id, result, body.include_authorized_operations);
+            let described = described(
+                &shard,
+                &authorizer,
+                &id,
+                result,
+                body.include_authorized_operations,
+            );
             of_id.insert(id, described);
         }
         for id in named {
@@ -81,6 +87,7 @@ fn in_version(mut response: GroupCoordinatorResponse, version: i16) -> GroupCoor
 }
 
 fn described(
+    shard: &Shard,
     authorizer: &RequestAuthorizer,
     id: &str,
     result: Result<GroupCoordinatorResponse, ErrorCode>,
@@ -97,7 +104,7 @@ fn described(
     };
     let is_described = described.error_code == ErrorCode::None.code();
     described.authorized_operations = match is_described && with_operations {
-        true => authorized_operations::of_group(authorizer, id),
+        true => authorized_operations::of_group(authorizer, id, &shard.image()),
         false => authorized_operations::NOT_REQUESTED,
     };
     described

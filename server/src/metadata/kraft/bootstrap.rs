@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use controller::features::level_max;
 use controller::image::METADATA_VERSION;
-use controller::release_levels::{KAFKA_FEATURES, first_features};
+use controller::release_levels::{KAFKA_FEATURES, first_features, own_first_features};
 use controller::standalone_bootstrap::{
     METADATA_VERSION_LEVEL_DEFAULT, METADATA_VERSION_LEVEL_MAX,
 };
@@ -47,7 +47,7 @@ fn features(formatted: &[MetadataRecord], level_without_file: i16) -> Vec<Metada
         })
     };
     let Some(level) = level_of(METADATA_VERSION) else {
-        return first_features(level_without_file, &[]);
+        return own_first_features(level_without_file);
     };
     let chosen = KAFKA_FEATURES.map(|(name, ..)| (name, level_of(name).unwrap_or(0)));
     for (feature, level) in chosen.into_iter().chain([(METADATA_VERSION, level)]) {
