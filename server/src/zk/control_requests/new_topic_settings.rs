@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use controller::MetadataImage;
-use controller::zk_broker::ReceivedLeaderAndIsrTopic;
+use controller::zk_broker::{ReceivedLeaderAndIsrTopic, wire_topic_id};
 use controller::zookeeper::ConfigEntity;
 use ring::timer::timeout;
 
@@ -15,8 +15,8 @@ use crate::zk::metadata_reader::ZkMetadataReader;
 const WITHIN: Duration = Duration::from_secs(1);
 
 impl ControlRequestQueue {
-    /// Reads the settings of the topics that `image` does not have. If ZooKeeper does not respond soon,
-    /// they are read later (`zk/reregister_and_reload`).
+    /// Reads the settings of the topics that `image` does not have, or whose logs get their id. If ZooKeeper does not
+    /// respond soon, they are read later (`zk/reregister_and_reload`).
     pub(super) async fn read_settings(
         &self,
         image: &MetadataImage,
@@ -24,7 +24,10 @@ impl ControlRequestQueue {
     ) {
         let new = topics.iter().filter(|topic| {
             let known = image.topic(&topic.name);
-            known.is_none_or(|known| topic.id.is_some_and(|id| id != known.id))
+            // UpdateMetadata may have brought the topic without its settings, and retention would not wait for them.
+            let own = self.topics.id_of(&topic.name);
+            let gets_id = topic.id.is_some() && own.is_some_and(|it| wire_topic_id(it).is_zero());
+            gets_id || known.is_none_or(|known| topic.id.is_some_and(|id| id != known.id))
         });
         let new = new.map(|topic| ConfigEntity::Topic(topic.name.to_string()));
         let new: Vec<_> = new.collect();
