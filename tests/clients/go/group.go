@@ -218,7 +218,13 @@ func checkCommitted(client *kgo.Client, topic, group string) {
 	}
 	described, err := admin.DescribeGroups(ctx, group)
 	must(err, "describe")
-	if state := described[group].State; state != "Empty" {
+	state := described[group].State
+	if len(groupOptions) > 0 {
+		described, err := admin.DescribeConsumerGroups(ctx, group)
+		must(err, "describe")
+		state = described[group].State
+	}
+	if state != "Empty" {
 		fail("the group is %s", state)
 	}
 }
