@@ -9,7 +9,7 @@ use crate::shard::{METADATA_SHARD, Shard, unwritable_partitions};
 
 /// How often deadlines are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// One in so many checks visits idle partitions too. With 10,000 of them that takes milliseconds.
+/// The first check of each round visits all partitions. The others visit only those in [`watched`].
 const CHECKS_PER_ROUND: usize = 20;
 
 /// Checks the shard's partitions for as long as the shard runs.
