@@ -6,7 +6,7 @@
 use std::io;
 
 /// Of a larger program, as in a debug build, only the pages that get used are kept.
-const LOADED_BYTES_MAX: usize = 32 << 20;
+const LOADED_BYTES_MAX: usize = 56 << 20;
 
 /// Loads and locks the code and constants of the program and its libraries. Blocking. Fails beyond `RLIMIT_MEMLOCK`.
 pub fn lock() -> io::Result<()> {
