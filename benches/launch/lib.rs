@@ -3,6 +3,10 @@
 
 #![forbid(unsafe_code)]
 
+pub mod http_proxy;
+pub mod seaweedfs;
+pub mod tiering;
+
 use std::fmt::Display;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};

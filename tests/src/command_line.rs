@@ -14,7 +14,7 @@ pub fn chiplog(arguments: &[&str]) -> ToolOutput {
 
 /// Runs `chiplog` with `arguments`, and with `input` as standard input.
 pub fn chiplog_with_input(arguments: &[&str], input: &[u8]) -> ToolOutput {
-    let mut child = Command::new(chiplog_command())
+    let mut child = launch::tiering::clear_variables(&mut Command::new(chiplog_command()))
         .args(arguments)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

@@ -39,17 +39,28 @@ pub fn fetch(
     isolation: Isolation,
     bytes_max: i32,
 ) -> FetchedPartition {
+    fetch_partition(client, (topic, 0), offset, isolation, bytes_max)
+}
+
+/// Like [`fetch`], for any partition.
+pub fn fetch_partition(
+    client: &mut Connection,
+    (topic, partition): (&str, i32),
+    offset: i64,
+    isolation: Isolation,
+    bytes_max: i32,
+) -> FetchedPartition {
     let isolation = i8::from(isolation == Isolation::ReadCommitted);
     let body = Body::new().i32(-1).i32(0).i32(0).i32(bytes_max);
     let body = body.i8(isolation).i32(1).string(topic).i32(1);
-    let body = body.i32(0).i64(offset).i32(bytes_max);
+    let body = body.i32(partition).i64(offset).i32(bytes_max);
     let mut response = client.ask(FETCH, 4, &body);
     response.i32(); // throttle time
     assert_eq!(
         (response.i32(), response.string().as_deref()),
         (1, Some(topic))
     );
-    assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+    assert_eq!((response.i32(), response.i32()), (1, partition));
     let (error, high_watermark, last_stable) = (response.i16(), response.i64(), response.i64());
     let aborted = (0..response.i32()).map(|_| (response.i64(), response.i64()));
     let aborted = aborted.collect();

@@ -30,6 +30,7 @@ pub mod session_reader;
 pub mod share;
 pub mod state;
 pub mod streams_member;
+pub mod tiered;
 pub mod transactional;
 pub mod uneven;
 pub mod wall_clock;

@@ -462,7 +462,7 @@ fn spawn(target: Target, place: &command_line::NodeLocation<'_>, setup: &Setup) 
         .expect("writable");
     let errors = output.try_clone().expect("a file can be opened twice");
     let mut command = target.command(place, setup);
-    command
+    launch::tiering::clear_variables(&mut command)
         .envs(setup.variables.iter().cloned())
         .stdin(std::process::Stdio::null())
         .stdout(output)

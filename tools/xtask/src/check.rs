@@ -47,11 +47,13 @@ const QUICK_TESTS: &[&str] = &[
     "--package=chiplog-metrics",
     "--package=chiplog-protocol",
     "--package=chiplog-raft",
+    "--package=chiplog-remote",
     "--package=chiplog-replication",
     "--package=chiplog-ring",
     "--package=chiplog-security",
     "--package=chiplog-server",
     "--package=chiplog-text",
+    "--package=chiplog-tiering",
     "--package=chiplog-web",
     "--package=chiplog-zookeeper",
     "--lib",
@@ -64,6 +66,7 @@ pub fn run(coverage: Suite) -> Result<(), XtaskError> {
     let begin = Instant::now();
     system_packages::install_missing(coverage)?;
     console::require_node()?;
+    peers::install_seaweedfs()?;
     format()?;
     let (downloaded, built) = thread::scope(|scope| {
         // A failure is reported without waiting for the build.

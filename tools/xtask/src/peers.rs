@@ -3,8 +3,9 @@
 //!
 //! tests/peers/pom.xml selects the versions. The jars are downloaded to target/peers/libs, with a
 //! copy of the pom; they are downloaded again if the pom changes. Beside them is an archive of
-//! their classes, with which the JVMs of tests start sooner. Kafka 4, its Streams, jmx_exporter and the metadata shell
-//! each have a pom and a folder of their own below both.
+//! their classes, with which the JVMs of tests start sooner. Kafka 4, its Streams, jmx_exporter, the metadata shell
+//! and Aiven's plugin each have a pom and a folder of their own below both. SeaweedFS, the tests' S3 server, comes from
+//! conda-forge.
 
 use std::fs;
 use std::path::Path;
@@ -18,10 +19,36 @@ pub fn run() -> Result<(), XtaskError> {
     let peers = target_directory().join("peers");
     require_java()?;
     resolve_if_changed(&poms.join("pom.xml"), &peers)?;
-    for name in ["jmx-exporter", "shell", "kafka-4", "streams-4"] {
+    for name in [
+        "jmx-exporter",
+        "shell",
+        "kafka-4",
+        "streams-4",
+        "tiered-storage",
+    ] {
         resolve_if_changed(&poms.join(name).join("pom.xml"), &peers.join(name))?;
     }
     archive_classes(&peers)
+}
+
+/// Installs SeaweedFS into target/peers/seaweedfs, unless it exists there or on the path.
+pub fn install_seaweedfs() -> Result<(), XtaskError> {
+    let peers = target_directory().join("peers");
+    if launch::seaweedfs::program(&peers).is_some() {
+        return Ok(());
+    }
+    let missing = "the tests of tiered storage need SeaweedFS 4.18 as their S3 server: put its program `weed` \
+                   on the PATH, or install micromamba, with which this command fetches it from conda-forge";
+    require(&["micromamba", "--version"], missing)?;
+    let prefix = peers.join("seaweedfs");
+    fs::remove_dir_all(&prefix).or_else(ignore_missing)?;
+    succeed(
+        Command::new("micromamba")
+            .args(["create", "--yes", "--quiet", "--override-channels"])
+            .args(["--channel", "conda-forge", "--prefix"])
+            .arg(prefix)
+            .arg("seaweedfs=4.18"),
+    )
 }
 
 /// Downloads the dependencies of `pom` to `libs` in `directory`, unless that has a copy of the pom.

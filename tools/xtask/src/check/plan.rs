@@ -12,6 +12,7 @@ const TIDY: &str = "tests:tidy";
 const END_TO_END: &str = "tests:end_to_end";
 const CLUSTER: &str = "tests/cluster:cluster";
 const MIXED: &str = "tests/cluster:mixed";
+const TIERED: &str = "tests/cluster:tiered";
 const CHAOS: &str = "tests/chaos:chaos";
 const CLIENTS: &str = "tests/clients:clients";
 
@@ -32,6 +33,7 @@ const LONGEST_FIRST: &[&str] = &[
     CLIENTS,
     "tests/operations:operations",
     "tests:security",
+    TIERED,
     "tests/crowd:crowd",
     CHAOS,
     "engine",
@@ -44,6 +46,7 @@ const WITHOUT_DEADLINES: &[&str] = &[
     "engine",
     "protocol",
     "replication",
+    "replication/tiering",
     "server/coordinator",
 ];
 
@@ -81,6 +84,7 @@ const LONG_RUNS: &[(&str, &str, &str)] = &[
     ("server/coordinator", "CHIPLOG_SHARE_GROUP_SEEDS", "600"),
     ("server/coordinator", "CHIPLOG_STREAMS_GROUP_SEEDS", "150"),
     ("server/coordinator", "CHIPLOG_SHARE_SEEDS", "300"),
+    ("replication/tiering:simulation", "CHIPLOG_TIERING_SEEDS", "2000"),
     ("engine", "CHIPLOG_CRASH_RUNS", "100"),
     ("engine", "CHIPLOG_DAMAGE_RUNS", "300"),
     ("engine", "CHIPLOG_REPAIR_RUNS", "3000"),
@@ -90,6 +94,11 @@ const LONG_RUNS: &[(&str, &str, &str)] = &[
         "5000",
     ),
     ("controller/raft:simulation", "CHIPLOG_RAFT_SEEDS", "5000"),
+    (
+        "replication/tiering:simulation",
+        "CHIPLOG_TIERING_SEEDS",
+        "3000",
+    ),
     ("tests/cleaner:cleaner", "CHIPLOG_CLEANER_HISTORIES", "6"),
     (CHAOS, ALL_FAULTS.0, ALL_FAULTS.1),
 ];
@@ -141,7 +150,7 @@ type EnvVariable = (&'static str, &'static str);
 /// additional runs would be lost.
 pub fn schedule(programs: &[TestProgram], coverage: Suite) -> Result<Schedule, XtaskError> {
     let named = LONG_RUNS.iter().map(|(name, ..)| *name);
-    for name in named.chain([TIDY, END_TO_END, CLUSTER, MIXED, "engine/ring"]) {
+    for name in named.chain([TIDY, END_TO_END, CLUSTER, MIXED, TIERED, "engine/ring"]) {
         if !programs.iter().any(|program| program.name() == name) {
             return Err(XtaskError::new(format!("no test program is named {name}")));
         }
@@ -218,6 +227,7 @@ fn epoll_run(program: &TestProgram, coverage: Suite) -> Option<Job> {
         (END_TO_END, Suite::Full) => {
             arguments.extend(EPOLL_END_TO_END.iter().chain(EPOLL_END_TO_END_FULL));
         }
+        (TIERED, _) => arguments.push("retention::"),
         ("engine", Suite::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
         // Compaction makes blocking calls.
         ("engine:compaction_memory", Suite::Standard) => return None,

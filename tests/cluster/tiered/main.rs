@@ -1,0 +1,14 @@
+//! Tiered storage on a directory and on S3: standalone, in a cluster, and beside Kafka with Aiven's plugin.
+
+mod deleted_topics;
+mod elections;
+mod kills;
+mod long;
+mod metadata;
+mod outages;
+mod reads;
+mod replicas;
+mod restore;
+mod retention;
+mod security;
+mod tools;
