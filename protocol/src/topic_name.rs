@@ -8,6 +8,8 @@ pub const TRANSACTION_STATE: &str = "__transaction_state";
 pub const SHARE_GROUP_STATE: &str = "__share_group_state";
 /// The log of cluster metadata; clients cannot create it.
 pub const CLUSTER_METADATA: &str = "__cluster_metadata";
+/// The topic that lists the segments in tiered storage. Kafka does not count it as internal.
+pub const REMOTE_LOG_METADATA: &str = "__remote_log_metadata";
 
 /// The maximum length, so that `<name>-<partition>-delete` is a valid file name.
 pub const LENGTH_MAX: usize = 249;
