@@ -36,6 +36,7 @@ mod shard_requests;
 mod share;
 mod start;
 mod stop;
+mod tiered;
 mod transport;
 mod zk;
 

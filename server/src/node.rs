@@ -18,9 +18,12 @@ pub(crate) mod moved_producers;
 pub(crate) mod partition_owners;
 pub(crate) mod published_metadata;
 pub(crate) mod rejected_first_batches;
+pub(crate) mod remote_counters;
+pub(crate) mod remote_logs;
 pub(crate) mod replica_comparisons;
 pub(crate) mod shard_placement;
 pub(crate) mod share_sessions;
+mod waiters;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -30,7 +33,7 @@ use std::thread;
 
 use config::ServerConfig;
 use config::describe::BrokerConfigDescriber;
-use config::topic_log::{TopicSettings, topic_settings};
+use config::topic_log::TopicSettings;
 use controller::image::{MetadataImage, PartitionImage, RegisteredBroker};
 use controller::topics::create::NewTopicDefaults;
 use protocol::ids::{BrokerEpoch, BrokerId};
@@ -90,6 +93,8 @@ pub struct SharedNodeState {
     pub moved_producers: MovedProducerCountsByShard,
     pub console_tickets: console_tickets::ConsoleTickets,
     pub share_sessions: share_sessions::ShareSessions,
+    /// Set at the start of a broker with tiered storage.
+    pub remote: Option<remote_logs::RemoteLogs>,
     pub address_rates: Arc<PerIpConnectionRateLimiter>,
     /// What users and client ids have used of their quotas.
     pub quota_buckets: Arc<QuotaBucketRegistry>,
@@ -148,6 +153,7 @@ impl SharedNodeState {
             moved_producers: MovedProducerCountsByShard::new(shards),
             quota_buckets: Arc::default(),
             share_sessions: Default::default(),
+            remote: None,
             console_tickets: Default::default(),
             events: NodeReplicaEventCounters::default(),
             config: Arc::new(config),
@@ -302,7 +308,7 @@ impl SharedNodeState {
     /// The effective settings of a topic.
     pub fn topic_settings(&self, image: &MetadataImage, topic: &str) -> TopicSettings {
         let broker = BrokerConfigDescriber::new(&self.config, image);
-        topic_settings(&broker, &image.topic_overrides(topic))
+        TopicSettings::of(&broker, image, topic)
     }
 
     /// Calls `decide` with the defaults for new topics.

@@ -174,6 +174,16 @@ impl Shard {
             *self.live_brokers.borrow_mut() = live_brokers;
         }
         *self.live.borrow_mut() = live;
+        if self.id == METADATA_SHARD {
+            self.set_remote_rates();
+        }
+    }
+
+    /// Gives the store of tiered storage its current quotas.
+    pub fn set_remote_rates(&self) {
+        if let (Some(remote), Some(settings)) = (&self.node.remote, &self.live.borrow().tiering) {
+            remote.store.set_rates(settings.rates);
+        }
     }
 
     /// Makes the shard reject new work.

@@ -22,6 +22,12 @@ impl SharedNodeState {
         if !values.is_given("offsets.topic.replication.factor") {
             settings.offsets_replication_factor = settings.offsets_replication_factor.min(brokers);
         }
+        if let Some(topic) = &mut settings.remote_log
+            && !values.is_given("rlmm.config.remote.log.metadata.topic.replication.factor")
+        {
+            topic.replication_factor = topic.replication_factor.min(brokers);
+            topic.min_isr = topic.min_isr.min(brokers);
+        }
         if !values.is_given("transaction.state.log.replication.factor") {
             settings.transaction_replication_factor =
                 settings.transaction_replication_factor.min(brokers);

@@ -3,12 +3,9 @@
 //!
 //! No lock is held during work. Any thread can wait for a change with [`KraftBrokerStatus::wait_until`].
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 use controller::image::AdvertisedEndpoint;
@@ -18,6 +15,7 @@ use protocol::messages::broker_heartbeat::ChiplogLogEnd;
 
 use super::kraft_statistics::KraftObserverStatistics;
 use super::listener_security::ListenerSecurity;
+use crate::node::waiters::Waiters;
 
 /// The quorum's leader responds to each fetch within 500 ms. After this time without a response it counts as lost.
 const QUORUM_SILENCE_MAX: Duration = Duration::from_secs(5);
@@ -55,9 +53,7 @@ pub struct KraftBrokerStatus {
     is_leaving: AtomicBool,
     may_shut_down: AtomicBool,
     fatal_error: Mutex<Option<String>>,
-    /// The tasks in [`Self::wait_until`], by the number of their wait.
-    waiting: Mutex<BTreeMap<u64, Waker>>,
-    next_wait: AtomicU64,
+    waiters: Waiters,
 }
 
 impl KraftBrokerStatus {
@@ -90,23 +86,13 @@ impl KraftBrokerStatus {
             is_leaving: AtomicBool::new(false),
             may_shut_down: AtomicBool::new(false),
             fatal_error: Mutex::default(),
-            waiting: Mutex::default(),
-            next_wait: AtomicU64::new(0),
+            waiters: Waiters::default(),
         }
     }
 
     /// Waits until `find` returns a value. It is called at once, and after each change of this status.
     pub async fn wait_until<T>(&self, mut find: impl FnMut(&Self) -> Option<T>) -> T {
-        let wait = KraftStatusWaitGuard {
-            status: self,
-            number: self.next_wait.fetch_add(1, Ordering::Relaxed),
-        };
-        poll_fn(|context| {
-            // Before the check, so that no change falls between the two.
-            locked(&self.waiting).insert(wait.number, context.waker().clone());
-            find(self).map_or(Poll::Pending, Poll::Ready)
-        })
-        .await
+        self.waiters.until(|| find(self)).await
     }
 
     /// The certificates and the login for new connections to controllers.
@@ -337,8 +323,7 @@ impl KraftBrokerStatus {
 
     /// Has all that wait look again.
     pub(super) fn wake(&self) {
-        let waiting = std::mem::take(&mut *locked(&self.waiting));
-        waiting.into_values().for_each(Waker::wake);
+        self.waiters.wake();
     }
 }
 
@@ -348,18 +333,6 @@ impl fmt::Debug for KraftBrokerStatus {
             .field("epoch", &self.epoch())
             .field("controller", &self.active_controller())
             .finish_non_exhaustive()
-    }
-}
-
-/// Removes the waker of a wait that ends, so that waits which time out do not add up while nothing changes.
-struct KraftStatusWaitGuard<'a> {
-    status: &'a KraftBrokerStatus,
-    number: u64,
-}
-
-impl Drop for KraftStatusWaitGuard<'_> {
-    fn drop(&mut self) {
-        locked(&self.status.waiting).remove(&self.number);
     }
 }
 

@@ -219,5 +219,6 @@ pub fn unassigned_partition() -> PartitionImage {
         unclean: Vec::new(),
         elr: Vec::new(),
         last_eligible_leaders: Vec::new(),
+        restored_end: None,
     }
 }

@@ -1,0 +1,232 @@
+//! Tiered storage (KIP-405): carries out the decisions of the crate `tiering` with the store of the crate `remote`.
+//!
+//! Every broker reads all of `__remote_log_metadata` (`reader`) into `node/remote_logs`. In each round a shard gives its logs
+//! their tiered end, below which local retention may delete, and queues the partitions that it leads for `copy` and
+//! `expire`. Both record each step with `writer`. `deleted_topics` removes what no partition is left to remove.
+
+mod copy;
+mod deleted_topics;
+mod expire;
+mod queue;
+mod reader;
+pub(crate) mod restore;
+pub(crate) mod writer;
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use config::TieringConfig;
+use protocol::error::ErrorCode;
+use protocol::ids::Offset;
+use ring::event::LocalNotify;
+use tiering::Segment;
+
+use crate::coordination::broker_connections::{
+    CoordinatorToBrokerConnections, CoordinatorToBrokerRequestError,
+};
+use crate::inter_broker::broker_connection::BrokerConnectionError;
+use crate::logging::repeated;
+use crate::node::remote_logs::{Failure, RemoteLogs, Status};
+use crate::partition::{Partition, TopicIdPartition};
+use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
+use crate::shard::task_lock::ShardLocalAsyncMutex;
+use crate::shard::{METADATA_SHARD, Shard};
+use queue::Queue;
+
+/// The state of one shard.
+#[derive(Default)]
+pub struct Tiered {
+    copies: Queue,
+    expiries: Queue,
+    restores: [ShardLocalAsyncMutex; restore::PARTITIONS_MAX],
+    /// The segments that this shard has begun to copy, and has not tried to record as finished.
+    unfinished: RefCell<HashMap<TopicIdPartition, Arc<Segment>>>,
+    /// To the leaders of the metadata topic.
+    connections: CoordinatorToBrokerConnections,
+    topic_deleted: LocalNotify,
+}
+
+/// Why a step has failed. It is repeated in the next round.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Store(#[from] remote::Error),
+    #[error("cannot read a local segment: {0}")]
+    Local(#[from] std::io::Error),
+    #[error(
+        "the segment at offset {0} has no leader epoch: records of formats 0 and 1 cannot be tiered"
+    )]
+    NoEpochs(Offset),
+    #[error("__remote_log_metadata: {}{}", .0.name(), remedy(*.0))]
+    Metadata(ErrorCode),
+    #[error("the leader of __remote_log_metadata does not respond: {0}")]
+    Leader(#[from] CoordinatorToBrokerRequestError),
+    #[error("cannot read __remote_log_metadata at offset {0}: {1}")]
+    Record(Offset, String),
+}
+
+impl From<BrokerConnectionError> for Error {
+    fn from(error: BrokerConnectionError) -> Error {
+        Error::Leader(error.into())
+    }
+}
+
+fn succeeded(error: ErrorCode) -> Result<(), Error> {
+    match error {
+        ErrorCode::None => Ok(()),
+        error => Err(Error::Metadata(error)),
+    }
+}
+
+fn remedy(error: ErrorCode) -> &'static str {
+    match error {
+        ErrorCode::TopicAuthorizationFailed => {
+            "; the login between brokers needs Read and Write on this topic"
+        }
+        _ => "",
+    }
+}
+
+/// Starts the tasks of a shard, if tiered storage is on.
+pub fn start(shard: &Rc<Shard>) {
+    if shard.node.remote.is_none() {
+        return;
+    }
+    if shard.id == METADATA_SHARD {
+        shard.set_remote_rates();
+        ring::spawn(probe(shard.clone()));
+        ring::spawn(reader::follow_forever(shard.clone()));
+        ring::spawn(deleted_topics::mark_forever(shard.clone()));
+        ring::spawn(deleted_topics::delete_forever(shard.clone()));
+    }
+    ring::spawn(run_rounds(shard.clone()));
+}
+
+/// Reports a wrong bucket, key or endpoint before the first segment is closed.
+async fn probe(shard: Rc<Shard>) {
+    let store = &remote(&shard).store;
+    match store.probe().await {
+        Ok(()) => tracing::info!("tiered storage uses {store}"),
+        Err(error) => {
+            tracing::error!(%error, "tiered storage is not available; segments stay on the disks until it is")
+        }
+    }
+}
+
+async fn run_rounds(shard: Rc<Shard>) {
+    while !shard.is_stopping() {
+        let listed = remote(&shard).partitions();
+        for partition in shard.partitions_of_known_topics() {
+            if is_tiered(&partition) || listed.contains(&partition.key) {
+                begin_round(&shard, &partition);
+                ring::yield_to_end_of_turn().await;
+            }
+        }
+        copy::discard_abandoned(&shard);
+        if shard.id == METADATA_SHARD {
+            remote(&shard).counters.retain(|id| shard.image().topic_by_id(id).is_some());
+        }
+        ring::timer::sleep(settings(&shard).task_interval).await;
+    }
+}
+
+fn begin_round(shard: &Rc<Shard>, partition: &Rc<Partition>) {
+    update_tiered_end(shard, partition);
+    if leads(shard, partition) {
+        let uploads_max = remote(shard).store.statistics().uploads_max as usize;
+        queue::push(
+            shard,
+            |it| &it.copies,
+            uploads_max,
+            partition,
+            copy::next_segment,
+        );
+        queue::push(
+            shard,
+            |it| &it.expiries,
+            expire::PARTITIONS_MAX,
+            partition,
+            expire::due_segments,
+        );
+    }
+}
+
+/// Returns the tiered end of a tiered log, if its metadata is loaded.
+fn update_tiered_end(shard: &Shard, partition: &Partition) -> Option<Offset> {
+    let index = remote(shard).index(&partition.key);
+    if let Some(index) = &index {
+        partition.complete_history(index);
+    }
+    let (history, local_start) = (
+        partition.history().ok()?,
+        partition.log().ok()?.local_start_offset(),
+    );
+    let index = index.filter(|_| is_tiered(partition));
+    let end = index.map(|it| it.tiered_end(&history, local_start));
+    partition.set_tiered_end(end);
+    end
+}
+
+fn is_tiered(partition: &Partition) -> bool {
+    partition
+        .log()
+        .is_ok_and(|log| log.config().tiering.is_some())
+}
+
+/// A broker that is cut off from the controller may have been replaced, and may have old settings.
+fn leads(shard: &Shard, partition: &Partition) -> bool {
+    partition.leader().is_ok()
+        && partition.log().is_ok()
+        && !shard.node.is_cut_off()
+        && !shard.is_stopping()
+}
+
+/// Logs an error, and returns it for the partition's status.
+fn report(what: &str, partition: &impl std::fmt::Display, error: &Error) -> Failure {
+    if let Some(more) = repeated::due(format!("{what} {:?}", std::mem::discriminant(error))) {
+        tracing::warn!(%partition, %error, "could not {what}; retrying{more}");
+    }
+    Failure::now(error)
+}
+
+fn remote(shard: &Shard) -> &RemoteLogs {
+    shard.node.remote.as_ref().expect("tiered storage is on")
+}
+
+fn settings(shard: &Shard) -> &TieringConfig {
+    shard.config.tiering.as_ref().expect("tiered storage is on")
+}
+
+pub struct LeadershipListener;
+
+impl ReplicaRoleChangeListener for LeadershipListener {
+    /// A new leader does not wait for the next round: its log start may be too low, and clients ask for its tiered end.
+    fn leadership_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
+        if shard.node.remote.is_none() || !is_tiered(partition) {
+            return;
+        }
+        let (shard, partition) = (shard.clone(), partition.clone());
+        ring::spawn(async move {
+            let loaded =
+                remote(&shard).wait_until(|| remote(&shard).index(&partition.key).map(drop));
+            if ring::timer::timeout(settings(&shard).task_interval, loaded)
+                .await
+                .is_ok()
+            {
+                begin_round(&shard, &partition);
+            }
+        });
+    }
+
+    fn leadership_ended(&self, shard: &Shard, partition: &Partition) {
+        if let Some(remote) = &shard.node.remote {
+            remote.change_status(partition.key, |it| *it = Status::default());
+        }
+    }
+
+    fn topics_deleted(&self, shard: &Shard, _names: &[String]) {
+        shard.service::<Tiered>().topic_deleted.notify();
+    }
+}

@@ -1,0 +1,101 @@
+//! Reads a partition of the metadata topic that this broker leads, on the shard that owns it.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use engine::{LogReadRange, ReadyOrPendingLogRead};
+use protocol::error::ErrorCode;
+use ring::event::oneshot;
+
+use super::{CHUNK_BYTES, on_batches, on_error, on_log_start, on_truncation};
+use crate::node::remote_logs::Cursor;
+use crate::partition::fetch_watcher::FetchWatcher;
+use crate::partition::{Partition, TopicIdPartition};
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::tiered::{Error, remote};
+
+/// How soon an idle task notices that its cursor was reset.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// Gets its response when the reading has ended.
+pub struct Follow(pub TopicIdPartition);
+
+impl ShardRequest for Follow {
+    type Response = ();
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+        let shard = shard.clone();
+        ring::spawn(async move {
+            if let Err(error) = follow(&shard, self.0).await {
+                on_error(&shard, self.0, &error);
+            }
+            done.put(());
+        });
+    }
+}
+
+async fn follow(shard: &Shard, source: TopicIdPartition) -> Result<(), Error> {
+    let partition = shard.hosted(&source).map_err(Error::Metadata)?;
+    let log_start = partition.log().map_err(Error::Metadata)?.log_start_offset();
+    on_log_start(shard, source, log_start);
+    while let Some(from) = remote(shard).cursor(source) {
+        let high_watermark = partition
+            .leader()
+            .map_err(Error::Metadata)?
+            .high_watermark();
+        if !remote(shard).is_loaded(source)
+            && !partition.leader().is_ok_and(|it| it.knows_committed())
+        {
+            return Err(Error::Metadata(ErrorCode::OffsetNotAvailable));
+        }
+        let slice = match plan(&partition, from)? {
+            Some(ReadyOrPendingLogRead::Ready(slice)) => slice,
+            Some(ReadyOrPendingLogRead::Pending(read)) => read.run().await?,
+            None => {
+                on_truncation(shard, source, from);
+                break;
+            }
+        };
+        let bytes = slice.bytes().await?.freeze();
+        on_batches(shard, source, from, &bytes, high_watermark)?;
+        if remote(shard).cursor(source) == Some(from)
+            && partition.high_watermark() == high_watermark
+        {
+            wait_for_records(&partition).await;
+        }
+        ring::yield_to_end_of_turn().await;
+    }
+    Ok(())
+}
+
+/// `None` if the log does not continue at the cursor.
+fn plan(partition: &Partition, from: Cursor) -> Result<Option<ReadyOrPendingLogRead>, Error> {
+    let log = partition.log().map_err(Error::Metadata)?;
+    let (start, end) = (log.log_start_offset(), log.log_end_offset());
+    let diverges = from.next > start
+        && from.last_epoch.0 >= 0
+        && log
+            .epoch_of(from.next - 1)
+            .is_some_and(|it| it != from.last_epoch);
+    if diverges || !(start..=end).contains(&from.next) {
+        return Ok(None);
+    }
+    let range = LogReadRange {
+        offset: from.next,
+        upper_bound: partition.high_watermark(),
+        bytes_max: CHUNK_BYTES,
+        min_one_batch: true,
+    };
+    log.read(range)
+        .map(Some)
+        .map_err(|error| Error::Metadata(error.code()))
+}
+
+async fn wait_for_records(partition: &Partition) {
+    let (wake, woken) = oneshot();
+    let watcher = FetchWatcher::new(1, move || wake.send(()));
+    partition.watch(watcher.clone());
+    let _ = ring::timer::timeout(WAIT_MAX, woken).await;
+    watcher.cancel();
+}

@@ -1,0 +1,247 @@
+//! Restores a partition from the bucket, on the broker that is to lead it (docs/restore.md).
+//!
+//! 1. Read the manifests, and record the segments that `__remote_log_metadata` lacks.
+//! 2. Restart the log at their end, and take the role. Followers then begin as any new replica does.
+//! 3. Abort the transactions whose markers were not tiered.
+//!
+//! The log itself shows which step is due, so this or another leader continues after a crash.
+
+use std::error::Error;
+use std::rc::Rc;
+use std::time::Duration;
+
+use coordinator::state_machine::ProducerIdAndEpoch;
+use coordinator::transaction::TransactionVersion;
+use engine::{ActiveProducer, index_bytes};
+use protocol::batch::control::TransactionResult;
+use protocol::error::ErrorCode;
+use protocol::ids::{LeaderEpoch, Offset, ProducerEpoch};
+use remote::inventory::Stored;
+use remote::restore::{StoredLog, Survey};
+use tiering::{Event, State};
+
+use super::{is_tiered, writer};
+use crate::coordination::append_markers::{self, TxnMarker};
+use crate::inter_broker::backoff::RetryBackoff;
+use crate::logging::repeated;
+use crate::node::remote_logs::RemoteLogs;
+use crate::partition::truncate_log::TruncationTarget;
+use crate::partition::{Partition, restoration};
+use crate::shard::Shard;
+use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
+
+/// The partitions that a shard restores at once. Each reads several manifests at once.
+pub(super) const PARTITIONS_MAX: usize = 4;
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
+
+pub struct LeadershipListener;
+
+impl ReplicaRoleChangeListener for LeadershipListener {
+    fn leadership_deferred(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
+        if !partition.restoration.is_running.replace(true) {
+            ring::spawn(restore_and_lead(shard.clone(), partition.clone()));
+        }
+    }
+
+    fn leadership_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
+        if !abort_markers(partition).is_empty() {
+            ring::spawn(abort_transactions(shard.clone(), partition.clone()));
+        }
+    }
+}
+
+async fn restore_and_lead(shard: Rc<Shard>, partition: Rc<Partition>) {
+    let mut backoff = RetryBackoff::default();
+    loop {
+        ring::timer::sleep(CHECK_INTERVAL).await;
+        let lock = shard.log_creation.lock().await;
+        if shard.is_image_pending.get() {
+            continue;
+        }
+        let (image, me) = (shard.image(), shard.node.broker_id);
+        let is_served = shard
+            .partition(&partition.key)
+            .is_some_and(|it| Rc::ptr_eq(&it, &partition))
+            && !(shard.is_stopping()
+                || shard.node.offline.contains(&partition.key)
+                || partition.is_offline());
+        let Some(state) = partition
+            .key
+            .state_in(&image)
+            .filter(|it| is_served && it.leader == Some(me))
+        else {
+            return partition.restoration.is_running.set(false);
+        };
+        if partition.deferred_role(me, state).is_none() {
+            partition.restoration.is_running.set(false);
+            return shard.take_roles(&[(partition.clone(), state)]).await;
+        }
+        drop(lock);
+        if let Err(error) = restore(&shard, &partition, state.leader_epoch).await {
+            if let Some(more) = repeated::due(format!("restore {}", partition.topic)) {
+                tracing::warn!(partition = %partition.name(), %error, "could not restore a partition, which serves no clients yet; retrying{more}");
+            }
+            ring::timer::sleep(backoff.on_failure(RETRY_DELAY_MAX)).await;
+        }
+    }
+}
+
+/// The restored end, if the log has to be restarted there.
+fn due_end(partition: &Partition) -> Option<Offset> {
+    let log = partition.log().ok()?;
+    partition
+        .restoration
+        .end
+        .get()
+        .filter(|end| restoration::is_due(&log, *end))
+}
+
+async fn restore(
+    shard: &Rc<Shard>,
+    partition: &Rc<Partition>,
+    epoch: LeaderEpoch,
+) -> Result<(), Box<dyn Error>> {
+    let _turn = shard.service::<super::Tiered>().restores
+        [partition.key.partition.0 as usize % PARTITIONS_MAX]
+        .lock()
+        .await;
+    let (Some(end), role) = (due_end(partition), partition.leader_epoch()) else {
+        return Ok(());
+    };
+    if !is_tiered(partition) {
+        tracing::warn!(partition = %partition.name(), %end, "tiering was disabled before the restore; the log begins empty");
+        return Ok(partition
+            .truncate(TruncationTarget::BeginAt(end), role)
+            .await
+            .map_err(ErrorCode::name)?);
+    }
+    let (logs, key) = (
+        shard.node.remote.as_ref().ok_or("tiered storage is off")?,
+        &partition.key,
+    );
+    if ring::timer::timeout(RETRY_DELAY_MAX, logs.wait_until(|| logs.index(key)))
+        .await
+        .is_err()
+    {
+        let cause = logs
+            .metadata_failure(key)
+            .map(|it| format!(": {}", it.text));
+        return Err(format!(
+            "__remote_log_metadata is not loaded{}",
+            cause.unwrap_or_default()
+        )
+        .into());
+    }
+    let log = find_log(logs, partition, end).await?;
+    if log.last_epoch() >= epoch {
+        return Err(format!(
+            "the bucket has leader epoch {}, so another cluster writes there",
+            log.last_epoch()
+        )
+        .into());
+    }
+    writer::write(
+        shard,
+        missing_events(shard, &logs.index(key).unwrap_or_default(), &log),
+    )
+    .await?;
+    if due_end(partition).is_none() || partition.leader_epoch() != role {
+        return Ok(());
+    }
+    let (start, end, epochs) = (
+        log.offsets.start,
+        log.offsets.end,
+        index_bytes::encode_epochs(&log.epochs),
+    );
+    partition
+        .restart_from_tiered(start, end, epochs, log.producers.snapshot)
+        .await
+        .map_err(ErrorCode::name)?;
+    tracing::info!(
+        partition = %partition.name(),
+        %start,
+        %end,
+        gaps = log.gaps.len(),
+        open_transactions = log.producers.open_transactions,
+        "restored a partition from the bucket"
+    );
+    Ok(())
+}
+
+async fn find_log(
+    logs: &RemoteLogs,
+    partition: &Partition,
+    end: Offset,
+) -> Result<StoredLog, Box<dyn Error>> {
+    let (store, key) = (&logs.store, partition.key);
+    let folder = format!("{}-{}/{}/", partition.topic, key.topic_id, key.partition);
+    let objects = store.list(&folder).await?;
+    let stored = ring::compute(move || Stored::group(objects)).await;
+    let log = Survey::of(store, &stored)
+        .await?
+        .log
+        .filter(|it| it.offsets.end >= end);
+    Ok(log.ok_or_else(|| {
+        format!(
+            "{folder} in {store} lacks the segment that ends at offset {end}: check this broker's store and key prefix, \
+             or see docs/restore.md"
+        )
+    })?)
+}
+
+fn missing_events(shard: &Shard, index: &tiering::Index, log: &StoredLog) -> Vec<Event> {
+    let mut events = Vec::new();
+    for segment in &log.segments {
+        let state = index.state(segment.id.uuid);
+        events.extend(state.is_none().then(|| Event::Add(segment.clone())));
+        if state.is_none_or(|it| it == State::CopyStarted) {
+            events.push(writer::update(shard, segment, State::CopyFinished));
+        }
+    }
+    events
+}
+
+/// Markers are refused until enough followers are in sync.
+async fn abort_transactions(shard: Rc<Shard>, partition: Rc<Partition>) {
+    let (epoch, mut backoff) = (partition.leader_epoch(), RetryBackoff::default());
+    while partition.leader_in(epoch).is_ok() && !shard.is_stopping() {
+        let markers = abort_markers(&partition)
+            .into_iter()
+            .map(|it| (it, &*partition.topic, partition.key.partition));
+        if append_markers::write(&shard, markers)
+            .await
+            .iter()
+            .all(|it| *it == ErrorCode::None)
+        {
+            return;
+        }
+        ring::timer::sleep(backoff.on_failure(Duration::from_secs(1))).await;
+    }
+}
+
+/// For the transactions that no coordinator will end. Their next epoch fences a producer that is still running.
+fn abort_markers(partition: &Partition) -> Vec<TxnMarker> {
+    let Some((end, log)) = partition.restoration.end.get().zip(partition.log().ok()) else {
+        return Vec::new();
+    };
+    // The bucket may have had more than `end`. A restored producer has no sequence number.
+    let is_restored = |it: &ActiveProducer| {
+        it.transaction_start.is_some_and(|start| {
+            start < end || (it.last_sequence < 0 && start < log.local_start_offset())
+        })
+    };
+    let marker = |it: ActiveProducer| TxnMarker {
+        producer: ProducerIdAndEpoch {
+            id: it.id,
+            epoch: ProducerEpoch(it.epoch.0.saturating_add(1)),
+        },
+        result: TransactionResult::Abort,
+        coordinator_epoch: it.coordinator_epoch.max(0),
+        version: TransactionVersion::V0,
+    };
+    log.active_producers()
+        .filter(is_restored)
+        .map(marker)
+        .collect()
+}

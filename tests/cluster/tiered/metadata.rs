@@ -1,0 +1,48 @@
+//! `__remote_log_metadata` when operators mistreat it.
+
+use chiplog_tests::node::Node;
+use chiplog_tests::tiered::{self, EARLIEST, Log, METADATA_TOPIC, OFFSET_OUT_OF_RANGE, Store};
+
+#[test]
+fn the_defaults_of_the_broker_do_not_shorten_it() {
+    let store = Store::directory();
+    let setup = tiered::setup(&store).with("log.retention.bytes", "100000000");
+    let node = Node::start_with(setup);
+    Log::create(&node, "t").tier(&node, 1);
+    let described = tiered::run(
+        &node,
+        &format!("topics --describe --topic {METADATA_TOPIC}"),
+    );
+    for setting in ["retention.bytes=-1", "retention.ms=-1", "flush.messages=1"] {
+        assert!(described.output.contains(setting), "{}", described.output);
+    }
+}
+
+#[test]
+fn records_of_a_client_do_not_stop_tiering() {
+    let store = Store::directory();
+    let node = tiered::node(&store);
+    let mut log = Log::create(&node, "t");
+    log.tier(&node, 1);
+    for partition in 0..3 {
+        Log::new(METADATA_TOPIC, partition).write(&node, 1);
+    }
+    log.tier(&node, 1);
+    log.assert_complete(&node);
+    node.wait_for_line(&["skipping a record that no broker has written"]);
+}
+
+#[test]
+fn its_deletion_deletes_no_object_and_resets_no_consumer() {
+    let store = Store::directory();
+    let node = tiered::node(&store);
+    let mut log = Log::create(&node, "t");
+    let lost = log.tier(&node, 2);
+    tiered::delete(&node, METADATA_TOPIC);
+    node.wait_for_line(&["was deleted or has more partitions"]);
+    let tiered_end = log.tier(&node, 2);
+    store.wait_for_segments("t", 0..tiered_end);
+    assert_eq!(log.offset(&node, EARLIEST), 0);
+    assert_ne!(log.fetch(&mut node.connect(), 0).error, OFFSET_OUT_OF_RANGE);
+    log.assert_readable(&node, lost..log.end());
+}
