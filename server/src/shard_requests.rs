@@ -13,5 +13,7 @@ pub(crate) mod isr_changes;
 pub(crate) mod leader_throttle;
 pub(crate) mod offset_lookup;
 pub(crate) mod readable_replicas;
+pub(crate) mod record_slice;
+pub(crate) mod remote_reads;
 pub(crate) mod segment_offsets;
 pub(crate) mod split_by_shard;

@@ -20,6 +20,24 @@ pub struct SliceBatch {
     pub header: Option<BatchHeader>,
 }
 
+impl SliceBatch {
+    /// The batches in memory, up to the first that is incomplete or invalid.
+    pub fn all(bytes: &[u8]) -> impl Iterator<Item = SliceBatch> {
+        let mut next = Position::ZERO;
+        std::iter::from_fn(move || {
+            let rest = &bytes[next.0 as usize..];
+            let found = BatchLocation::parse(rest, next).ok();
+            let found = found.filter(|it| it.bytes as usize <= rest.len())?;
+            next = found.end();
+            Some(SliceBatch {
+                bytes: found.position.0..next.0,
+                last_offset: found.last_offset,
+                header: found.header,
+            })
+        })
+    }
+}
+
 impl LogSlice {
     /// Passes each batch to `visit` until that breaks. The file is not read if the caller has a `copy` of the slice.
     pub async fn visit_batches(

@@ -156,10 +156,14 @@ impl ConnectionRegistry {
     fn close_stalled(&self, shard: &Shard, now: Instant) {
         let idle_max = shard.config.connections_max_idle;
         self.logins.close_late(now, idle_max);
+        // Unsent responses also hold buffers of the store.
+        let store = shard.node.remote.as_ref().map(|it| it.store.statistics());
+        let is_memory_awaited =
+            shard.admission.has_waiting() || store.is_some_and(|it| it.reads_waiting > 0);
         for RegisteredConnection { connection, .. } in self.all.borrow().values() {
             let idle = now.saturating_duration_since(connection.last_active());
             let silent = now.saturating_duration_since(connection.silent_since());
-            let stalls_others = shard.admission.has_waiting() && connection.is_sending();
+            let stalls_others = is_memory_awaited && connection.is_sending();
             if silent > PARTIAL_REQUEST_IDLE_MAX && connection.waits_for_rest() {
                 connection.close("the rest of a request did not arrive");
             } else if stalls_others && idle > RESPONSE_UNTAKEN_MAX {

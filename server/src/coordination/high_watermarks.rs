@@ -20,6 +20,7 @@ use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::FetchIsolation;
 use crate::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
+use crate::shard_requests::remote_reads::search::Deadline;
 use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The timestamp in ListOffsets that stands for the high watermark.
@@ -73,6 +74,7 @@ async fn ask_shards(shard: &Rc<Shard>, keys: Vec<TopicIdPartition>) -> Offsets {
     let request = |partitions| ListOffsetsShardRequest {
         partitions,
         isolation: FetchIsolation::ReadUncommitted,
+        deadline: Deadline::new(shard, 0),
     };
     let found = keys.into_iter().zip(queries.gather(shard, request).await);
     found

@@ -3,16 +3,18 @@
 //!
 //! A consumer reads below the high watermark, and with read_committed below the last stable offset; at a
 //! follower these are the ones that it knows. A follower reads everything, and its fetch offset reports to
-//! the leader what it has replicated.
+//! the leader what it has replicated. Below the local start a consumer reads from the store (`remote_plan`), and a
+//! follower gets OFFSET_MOVED_TO_TIERED_STORAGE.
 
 mod read_plan;
 mod read_result;
+mod remote_plan;
 
 use std::rc::Rc;
 
 use config::topic_log::DownConversionSettings;
-use engine::LogReadRange;
 use engine::log::Log;
+use engine::{LogReadError, LogReadRange};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::{EpochEnd, FollowerFetchPosition, ValidatedFollowerFetch, diverging_end};
@@ -28,6 +30,7 @@ use crate::shard_requests::fetch_watchers::{FetchWatchers, WakeAfter};
 use crate::shard_requests::isr_changes::ProposedIsrChanges;
 use crate::shard_requests::leader_throttle::is_held_back;
 use crate::shard_requests::readable_replicas::ReadableReplicas;
+use crate::shard_requests::record_slice::RecordSlice;
 use read_plan::PartitionReadPlan;
 pub use read_result::LogReadResult;
 
@@ -35,7 +38,7 @@ pub use read_result::LogReadResult;
 const COPIED_BYTES_MAX: usize = 1 << 20;
 
 /// The isolation level of a fetch (KIP-98).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum FetchIsolation {
     /// Below the high watermark.
     ReadUncommitted,
@@ -171,11 +174,10 @@ impl FetchShardRequest {
 
 /// See [`LogReadResult::available_bytes`].
 fn available_in(requested: &PartitionToFetch, read: &LogReadResult) -> u64 {
-    match &read.slice {
-        None => 0,
-        Some(slice) if slice.segment_end < read.upper_bound => u64::MAX,
-        Some(slice) => u64::from(slice.available_bytes).min(requested.max_bytes as u64),
-    }
+    read.slice.as_ref().map_or(0, |slice| {
+        let available = slice.available_bytes(read.upper_bound);
+        available.map_or(u64::MAX, |it| u64::from(it).min(requested.max_bytes as u64))
+    })
 }
 
 /// The sum over all partitions of a fetch, see [`LogReadResult::available_bytes`].
@@ -192,6 +194,7 @@ pub(super) struct ShardFetchReader {
     /// A fetch counts once however often it reads, and a follower's session counts its own.
     counts_reads: bool,
     copied_bytes: usize,
+    remote_bytes: usize,
 }
 
 impl ShardFetchReader {
@@ -203,6 +206,7 @@ impl ShardFetchReader {
             request,
             counts_reads: false,
             copied_bytes: 0,
+            remote_bytes: 0,
         }
     }
 
@@ -250,7 +254,13 @@ impl ShardFetchReader {
         partition.counters.add(kind, reads);
         let planned = self.request.fetch_partition(shard, &partition, requested);
         let mut planned = planned.inspect_err(|error| partition.counters.on_read_failed(*error))?;
-        if let Some(slice) = &planned.result.slice
+        if planned.result.error == ErrorCode::OffsetMovedToTieredStorage
+            && self.request.follower.is_none()
+        {
+            let range = self.request.range(requested, planned.result.upper_bound);
+            return self.plan_remote_read(shard, &partition, range, planned.result);
+        }
+        if let Some(RecordSlice::Local(slice)) = &planned.result.slice
             && self.copied_bytes < COPIED_BYTES_MAX
         {
             planned.result.copy = partition.log()?.cached_copy(slice);
@@ -272,6 +282,9 @@ impl ShardFetchReader {
         let requested = &self.request.partitions[self.reads.len()];
         read.available_bytes = available_in(requested, &read);
         self.copied_bytes += read.copy.as_ref().map_or(0, Vec::len);
+        if let Some(RecordSlice::Remote(bytes)) = &read.slice {
+            self.remote_bytes += bytes.len().min(requested.max_bytes);
+        }
         self.reads.push(read);
     }
 
@@ -311,7 +324,11 @@ impl FetchShardRequest {
         if result.diverging.is_some() {
             return Ok(PartitionReadPlan::warm(result));
         }
-        let mut planned = self.plan_read(&log, requested, result)?;
+        let range = self.range(requested, result.upper_bound);
+        let mut planned = self.plan_read(&log, range, result)?;
+        if planned.result.error != ErrorCode::None {
+            return Ok(planned);
+        }
         drop(log);
         match (self.follower, self.attempt) {
             (None, _) => partition.on_sent(planned.result.upper_bound),
@@ -337,23 +354,31 @@ impl FetchShardRequest {
         requested.fetch_offset >= log.log_start_offset() && self.follower.is_some_and(is_held)
     }
 
+    fn range(&self, requested: &PartitionToFetch, upper_bound: Offset) -> LogReadRange {
+        LogReadRange {
+            offset: requested.fetch_offset,
+            upper_bound,
+            bytes_max: u32::try_from(requested.max_bytes.min(self.max_bytes)).unwrap_or(u32::MAX),
+            min_one_batch: self.first_batch == FirstBatch::Whole,
+        }
+    }
+
     fn plan_read(
         &self,
         log: &Log,
-        requested: &PartitionToFetch,
-        result: LogReadResult,
+        range: LogReadRange,
+        mut result: LogReadResult,
     ) -> Result<PartitionReadPlan, ErrorCode> {
-        let from = LogReadRange {
-            offset: requested.fetch_offset,
-            upper_bound: result.upper_bound,
-            bytes_max: u32::try_from(requested.max_bytes.min(self.max_bytes)).unwrap_or(u32::MAX),
-            min_one_batch: self.first_batch == FirstBatch::Whole,
-        };
-        let read = log.read(from);
+        let read = log.read(range);
+        if let Err(error @ LogReadError::Tiered { .. }) = read {
+            // A follower takes its log start from this result.
+            result.error = error.code();
+            return Ok(PartitionReadPlan::warm(result));
+        }
         Ok(PartitionReadPlan {
             records: Some(read.map_err(|error| error.code())?),
             aborted: (self.isolation == FetchIsolation::ReadCommitted)
-                .then(|| log.aborted_transactions(requested.fetch_offset, result.upper_bound)),
+                .then(|| log.aborted_transactions(range.offset, range.upper_bound)),
             result,
         })
     }
@@ -392,6 +417,7 @@ fn bounds(partition: &Partition, isolation: FetchIsolation) -> Result<LogReadRes
         aborted: None,
         available_bytes: 0,
         is_throttled: false,
+        store_wait: None,
         slice: None,
         copy: None,
         converted: None,

@@ -52,6 +52,14 @@ impl FetchWakeups {
             .for_each(|woken| woken.notify());
     }
 
+    /// Waits for [`FetchWakeups::end`].
+    pub async fn ended(&self) {
+        let waiting = self.register();
+        if self.may_wait() {
+            waiting.woken.wait().await;
+        }
+    }
+
     /// The number of waiting fetches.
     #[cfg(test)]
     pub fn count(&self) -> usize {

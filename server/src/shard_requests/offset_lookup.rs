@@ -7,13 +7,18 @@ use engine::log::Log;
 use engine::{LeaderEpochEnd, ListOffsetsQuery, TimestampAndOffset};
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
+use ring::event::{OneshotReceiver, oneshot};
 
 use crate::partition::{TopicIdPartition, kafka_error};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard_requests::fetch_records::FetchIsolation;
+use crate::shard_requests::remote_reads::search::{self, Deadline};
+
+type Found = Result<Option<TimestampAndOffset>, ErrorCode>;
 
 /// One partition of a ListOffsets request.
+#[derive(Clone, Copy)]
 pub struct ListOffsetsPartitionQuery {
     pub key: TopicIdPartition,
     /// The client's current leader epoch, or -1.
@@ -26,20 +31,47 @@ pub struct ListOffsetsShardRequest {
     pub partitions: Vec<ListOffsetsPartitionQuery>,
     /// Determines the latest offset.
     pub isolation: FetchIsolation,
+    pub deadline: Deadline,
 }
 
 impl ShardRequest for ListOffsetsShardRequest {
-    type Response = Vec<Result<Option<TimestampAndOffset>, ErrorCode>>;
+    type Response = Vec<Found>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let shard = shard.clone();
         ring::spawn(async move {
+            let mut searches = self.begin_remote_searches(&shard).into_iter().peekable();
             let mut results = Vec::with_capacity(self.partitions.len());
-            for requested in &self.partitions {
-                results.push(find(&shard, requested, self.isolation).await);
+            for (place, requested) in self.partitions.iter().enumerate() {
+                results.push(match searches.next_if(|it| it.0 == place) {
+                    Some((_, found)) => found.await.expect("a search sends its result"),
+                    None => find(&shard, requested, self.isolation, self.deadline).await,
+                });
             }
             done.put(results);
         });
+    }
+}
+
+impl ListOffsetsShardRequest {
+    /// Begins all look-ups that may wait for the store, and returns them with their places in the request.
+    fn begin_remote_searches(&self, shard: &Rc<Shard>) -> Vec<(usize, OneshotReceiver<Found>)> {
+        let (isolation, deadline, mut searches) = (self.isolation, self.deadline, Vec::new());
+        for (place, requested) in self.partitions.iter().copied().enumerate() {
+            let partition = shard
+                .node
+                .remote
+                .as_ref()
+                .and_then(|_| shard.partition(&requested.key));
+            if partition.is_some_and(|it| search::is_needed(&it, requested.query)) {
+                let (shard, (sender, found)) = (shard.clone(), oneshot());
+                ring::spawn(async move {
+                    sender.send(find(&shard, &requested, isolation, deadline).await)
+                });
+                searches.push((place, found));
+            }
+        }
+        searches
     }
 }
 
@@ -48,7 +80,8 @@ pub async fn find(
     shard: &Shard,
     requested: &ListOffsetsPartitionQuery,
     isolation: FetchIsolation,
-) -> Result<Option<TimestampAndOffset>, ErrorCode> {
+    deadline: Deadline,
+) -> Found {
     let partition = shard.partition(&requested.key);
     let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
     let is_final = match isolation {
@@ -77,7 +110,7 @@ pub async fn find(
         FetchIsolation::ReadCommitted => partition.last_stable_offset()?,
         FetchIsolation::LogEnd | FetchIsolation::OwnLogEnd => partition.written_end()?,
     };
-    let look_up = match requested.query {
+    let found = match requested.query {
         ListOffsetsQuery::Latest if !is_final => return Err(ErrorCode::OffsetNotAvailable),
         ListOffsetsQuery::Latest => {
             return Ok(Some(TimestampAndOffset {
@@ -86,10 +119,17 @@ pub async fn find(
                 leader_epoch: epoch,
             }));
         }
-        query => partition.log()?.offset_for_timestamp(query),
+        query if search::is_needed(&partition, query) => {
+            Box::pin(search::find(shard, &partition, query, deadline)).await?
+        }
+        query => {
+            let look_up = partition.log()?.offset_for_timestamp(query);
+            look_up
+                .run()
+                .await
+                .map_err(|error| kafka_error::of_io(&error))?
+        }
     };
-    let found = look_up.run().await;
-    let found = found.map_err(|error| kafka_error::of_io(&error))?;
     // A record that consumers may not read yet is not returned; the log start offset always is.
     match requested.query {
         ListOffsetsQuery::At(_) | ListOffsetsQuery::MaxTimestamp => {

@@ -42,7 +42,7 @@ impl Budget {
             .iter()
             .map(|it| it.offsets.end - it.offsets.start);
         self.demand.records_max -= records.sum::<i64>();
-        self.bytes = self.bytes.saturating_sub(delivery.slice.len);
+        self.bytes = self.bytes.saturating_sub(delivery.slice.len());
         self.first_batch = FirstBatch::Limited;
     }
 }

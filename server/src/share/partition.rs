@@ -1,11 +1,13 @@
 //! One group's use of a partition, on the shard that leads it: its window, its members' sessions, and their waiting requests.
 //!
-//! Its task loads and stores the state (`persist`), expires locks and wakes fetches (`wake`). `read` finds the records of a fetch.
+//! Its task loads and stores the state (`persist`), expires locks and wakes fetches (`wake`). `read` acquires the records of a fetch,
+//! from the batches that `slice` finds.
 //!
 //! Invariant: an acknowledgement is confirmed only when all changes up to it are stored.
 
 mod persist;
 mod read;
+mod slice;
 mod wake;
 
 use std::cell::{Cell, RefCell};
@@ -28,6 +30,7 @@ use crate::logging::text::Quoted;
 use crate::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
 use crate::node::share_sessions::Session;
 use crate::partition::Partition;
+use crate::partition::fetch_watcher::FetchWatcher;
 use crate::shard::Shard;
 use crate::shard::task_lock::ShardLocalAsyncMutex;
 
@@ -51,6 +54,8 @@ pub struct SharePartition {
     reading: ShardLocalAsyncMutex,
     /// The offsets of the last read that found no batch.
     empty: Cell<(Offset, Offset)>,
+    /// The offset of the last read that had to wait for the store, and the watcher whose end allows the next.
+    download: RefCell<Option<(Offset, Rc<FetchWatcher>)>>,
     in_flight: RefCell<ShardGaugeGuard>,
     has_ended: Cell<bool>,
     ended: LocalNotify,
@@ -83,6 +88,7 @@ impl SharePartition {
             waiting: wake::Waiting::default(),
             reading: ShardLocalAsyncMutex::default(),
             empty: Cell::default(),
+            download: RefCell::default(),
             in_flight: RefCell::new(ShardGaugeGuard::empty(ShardGaugeKind::ShareRecordsInFlight)),
             has_ended: Cell::new(false),
             ended: LocalNotify::new(),

@@ -27,7 +27,9 @@ use crate::shard_requests::fetch_wakeups::FetchWakeups;
 use crate::shard_requests::fetch_watchers::FetchWatchers;
 use crate::shard_requests::follower_fetch_sessions::ShardSessions;
 use crate::shard_requests::isr_changes::ProposedIsrChanges;
+use crate::shard_requests::remote_reads::RemoteReads;
 use crate::share::SharePartitions;
+use crate::tiered::Tiered;
 use crate::transport::reload_stores::TlsKeystoreReloader;
 use crate::zk::ZkModeBrokerComponents;
 use crate::zk::control_requests::ControlRequestQueue;
@@ -62,6 +64,7 @@ pub fn of_shard(
         ShardAclCache = ShardAclCache::default();
         ShardCoordinators = ShardCoordinators::default();
         SharePartitions = SharePartitions::default();
+        Tiered = Tiered::default();
         FetchWakeups = FetchWakeups::default();
         ReplicaFetcherManager = ReplicaFetcherManager::default();
         ProposedIsrChanges = ProposedIsrChanges::default();
@@ -73,6 +76,7 @@ pub fn of_shard(
         ShardSessions = ShardSessions::default();
         RefCell<FetchSessionCache> = RefCell::new(FetchSessionCache::new(slots, ids(0)));
         RefCell<FollowerSessions> = RefCell::new(FollowerSessions::new(follower_slots, ids(1)));
+        RemoteReads = RemoteReads::default();
         // On the metadata shard.
         Option<AlterPartitionManager> = is_metadata_shard.then(|| AlterPartitionManager::new(notifier));
         Option<KraftProducerIdBlocks> = is_metadata_shard.then(KraftProducerIdBlocks::default);

@@ -11,4 +11,5 @@ mod replicas;
 mod restore;
 mod retention;
 mod security;
+mod stores;
 mod tools;

@@ -1,6 +1,6 @@
 //! Fetch: reads partitions on the shards that own them, waits for `min.bytes` or `max.wait.ms`, and
 //! returns file slices that are sent without copying (KIP-74, 227, 392, 516). Records are converted only
-//! for clients that do not support batches.
+//! for clients that do not support batches. `store_wait` continues a fetch that needs tiered records.
 
 mod authorization;
 mod byte_budget;
@@ -11,6 +11,7 @@ mod large_request;
 mod preferred_read_replica;
 pub(crate) mod response;
 pub(crate) mod session;
+mod store_wait;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -239,9 +240,8 @@ async fn read_all(
 ) -> Vec<LogReadResult> {
     let fixed = authorization::rejections(shard, authorizer, partitions);
     let may_wait = limits.min_bytes > 0 && fixed.iter().any(Option::is_none);
-    let is_urgent = |(read, rejected): (&LogReadResult, &Option<ErrorCode>)| match rejected {
-        Some(error) => !is_unavailable(*error),
-        None => read.is_urgent(),
+    let needs_store = |reads: &[LogReadResult]| {
+        shard.node.remote.is_some() && reads.iter().any(|it| it.store_wait.is_some())
     };
     let mut watching = WatchGuard::new(shard);
     let read = async |attempt, id: Option<DelayedFetchId>| {
@@ -253,7 +253,10 @@ async fn read_all(
         loop {
             let watch = id.filter(|_| !expects_enough).map(|id| (&mut watching, id));
             let reads = read_once(shard, partitions, &fixed, limits, attempt, watch).await;
-            if id.is_none() || has_enough(limits, &reads) || reads.iter().zip(&fixed).any(is_urgent)
+            if id.is_none()
+                || has_enough(limits, &reads)
+                || reads.iter().zip(&fixed).any(is_urgent)
+                || needs_store(&reads)
             {
                 reads.iter().for_each(|read| count_sent(shard, read));
                 return Next::Respond(reads);
@@ -263,7 +266,21 @@ async fn read_all(
             }
         }
     };
-    read_until_enough(shard, request, may_wait.then_some(limits.deadline), read).await
+    let reads = read_until_enough(shard, request, may_wait.then_some(limits.deadline), read).await;
+    if !needs_store(&reads) {
+        return reads;
+    }
+    watching.cancel();
+    // On the heap, so that other fetches do not have its size.
+    Box::pin(store_wait::read_all(
+        shard, request, limits, partitions, &fixed, reads,
+    ))
+    .await
+}
+
+/// Whether a partition ends the wait, given its result and the error with which it was rejected.
+fn is_urgent((read, rejected): (&LogReadResult, &Option<ErrorCode>)) -> bool {
+    rejected.map_or_else(|| read.is_urgent(), |error| !is_unavailable(error))
 }
 
 /// Whether the wait can end. Bytes that do not fit into the response count as well.
@@ -373,11 +390,12 @@ fn limit(allowance: &mut FetchByteBudget, max_bytes: u32, read: &mut LogReadResu
     let Some(slice) = &mut read.slice else {
         return;
     };
-    slice.len = allowance.take(FetchableBytes {
-        bytes: slice.len,
-        first_batch_bytes: slice.first_batch_bytes,
+    let taken = allowance.take(FetchableBytes {
+        bytes: slice.len(),
+        first_batch_bytes: slice.first_batch_bytes(),
         max_bytes,
     });
+    slice.narrow(0..taken);
     if slice.is_empty() {
         read.slice = None;
         read.aborted = read.aborted.take().map(|_| Vec::new());

@@ -25,6 +25,7 @@ use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::FetchIsolation;
 use crate::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
+use crate::shard_requests::remote_reads::search::Deadline;
 
 /// The id in place of a broker's. Tools that compare replicas have another negative one.
 const CONSUMER: i32 = -1;
@@ -60,7 +61,7 @@ pub async fn handle(
     let response = ListOffsetsResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
     let walk = PartitionWalker::new(&body.topics, |topic| topic.partitions);
-    let mut place = 0;
+    let (mut place, deadline) = (0, Deadline::new(&shard, body.timeout_ms));
     walk.send_request(
         &shard,
         |topic| authorized_topic(&authorizer, AclOperation::Describe, &image, &topic.name),
@@ -78,6 +79,7 @@ pub async fn handle(
         |partitions| ListOffsetsShardRequest {
             partitions,
             isolation,
+            deadline,
         },
         |step| write(step, &mut encoder, version),
     )
@@ -183,8 +185,7 @@ fn query_of(version: i16, timestamp: i64) -> Result<ListOffsetsQuery, ErrorCode>
         MAX_TIMESTAMP => (7, ListOffsetsQuery::MaxTimestamp),
         EARLIEST_LOCAL => (8, ListOffsetsQuery::EarliestLocal),
         LATEST_TIERED => (9, ListOffsetsQuery::LatestTiered),
-        // A log that is not tiered has neither offset.
-        EARLIEST_PENDING_UPLOAD => (11, ListOffsetsQuery::LatestTiered),
+        EARLIEST_PENDING_UPLOAD => (11, ListOffsetsQuery::EarliestPendingUpload),
         _ => return Err(ErrorCode::UnsupportedVersion),
     };
     match version < since {

@@ -5,6 +5,7 @@ use std::io;
 use engine::{PlannedTxnIndexLookup, ReadyOrPendingLogRead};
 
 use super::LogReadResult;
+use crate::shard_requests::remote_reads::add_aborted;
 
 /// The read of a partition: what is known from memory, and the lookups that need file access.
 pub(super) struct PartitionReadPlan {
@@ -47,6 +48,10 @@ impl PartitionReadPlan {
     pub(super) async fn run(self) -> io::Result<LogReadResult> {
         let mut result = self.result;
         let Some(records) = self.records else {
+            // The records are from the store.
+            if let Some(look_up) = self.aborted {
+                add_aborted(result.aborted.get_or_insert_default(), look_up.run().await?);
+            }
             return Ok(result);
         };
         let slice = records.run().await?;

@@ -5,6 +5,9 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Offset, Uuid};
 use replication::EpochEnd;
 
+use crate::shard_requests::record_slice::RecordSlice;
+use crate::shard_requests::remote_reads::StoreWait;
+
 /// The result of reading a partition.
 #[derive(Debug)]
 pub struct LogReadResult {
@@ -12,7 +15,7 @@ pub struct LogReadResult {
     pub error: ErrorCode,
     /// The partition's topic, for which its records are counted; zero with an error.
     pub topic_id: Uuid,
-    /// Offset bounds; -1 with an error.
+    /// Offset bounds; -1 with an error other than OFFSET_MOVED_TO_TIERED_STORAGE.
     pub high_watermark: Offset,
     /// See [`crate::partition::Partition::last_stable_offset`].
     pub last_stable_offset: Offset,
@@ -31,7 +34,9 @@ pub struct LogReadResult {
     pub available_bytes: u64,
     /// Whether the records count for the limit of throttled partitions.
     pub is_throttled: bool,
-    pub slice: Option<LogSlice>,
+    /// Why records that are only in the store are not returned yet.
+    pub store_wait: Option<StoreWait>,
+    pub slice: Option<RecordSlice>,
     /// The bytes that the slice had when it was read, if the log's cache has them.
     pub copy: Option<Vec<u8>>,
     /// The records in the format of an old client, instead of the slice.
@@ -53,6 +58,7 @@ impl LogReadResult {
             aborted: None,
             available_bytes: 0,
             is_throttled: false,
+            store_wait: None,
             slice: None,
             copy: None,
             converted: None,
@@ -62,19 +68,20 @@ impl LogReadResult {
     /// Adds the records.
     pub(super) fn with(self, slice: LogSlice) -> LogReadResult {
         LogReadResult {
-            slice: (!slice.is_empty()).then_some(slice),
+            slice: (!slice.is_empty()).then_some(RecordSlice::Local(slice)),
             ..self
         }
     }
 
     /// The size of the records.
     pub fn bytes(&self) -> usize {
-        self.slice.as_ref().map_or(0, |slice| slice.len as usize)
+        self.slice.as_ref().map_or(0, |slice| slice.len() as usize)
     }
 
     /// Whether the result is returned at once, without waiting for `max.wait.ms`.
     pub fn is_urgent(&self) -> bool {
         let is_sent_on = self.nearer_replica.is_some();
-        self.error != ErrorCode::None || self.diverging.is_some() || is_sent_on
+        let has_failed = self.error != ErrorCode::None && self.store_wait.is_none();
+        has_failed || self.diverging.is_some() || is_sent_on
     }
 }

@@ -21,6 +21,7 @@ use crate::coordination::share_state;
 use crate::logging::text::Quoted;
 use crate::shard_requests::fetch_records::FetchIsolation;
 use crate::shard_requests::offset_lookup::{self, ListOffsetsPartitionQuery};
+use crate::shard_requests::remote_reads::search::Deadline;
 
 /// The wait after a failure.
 const BACKOFF: Duration = Duration::from_millis(200);
@@ -143,7 +144,13 @@ impl SharePartition {
             current_leader_epoch: LeaderEpoch::NONE,
             query: first,
         };
-        let found = offset_lookup::find(&self.shard, &query, FetchIsolation::ReadUncommitted);
+        let deadline = Deadline::new(&self.shard, 0);
+        let found = offset_lookup::find(
+            &self.shard,
+            &query,
+            FetchIsolation::ReadUncommitted,
+            deadline,
+        );
         Ok(found.await?.map_or(end, |it| it.offset))
     }
 
@@ -237,8 +244,10 @@ impl SharePartition {
     }
 
     fn is_retriable(&self, refusal: &Refusal) -> bool {
-        refusal.code == ErrorCode::OffsetNotAvailable
-            || share_state::is_retriable(&self.shard, &self.key(), refusal)
+        matches!(
+            refusal.code,
+            ErrorCode::OffsetNotAvailable | ErrorCode::RequestTimedOut
+        ) || share_state::is_retriable(&self.shard, &self.key(), refusal)
     }
 
     fn key(&self) -> Key {

@@ -1,17 +1,18 @@
 //! Reads the headers of the next batches, lets the window acquire records of them, and returns those batches as a slice of the log.
 
 use std::collections::HashSet;
-use std::io;
 use std::ops::{ControlFlow, Range};
 
 use coordinator::share::window::{Acquired, Batch, Demand};
-use engine::{AbortedTransaction, LogReadRange, LogSlice, ReadyOrPendingLogRead, SliceBatch};
+use engine::{AbortedTransaction, LogReadError, LogReadRange, SliceBatch};
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, ProducerId};
 
 use super::SharePartition;
+use super::slice::Found;
 use crate::partition::kafka_error;
 use crate::shard_requests::fetch_records::FirstBatch;
+use crate::shard_requests::record_slice::RecordSlice;
 
 /// The headers that one read looks at.
 const BATCHES_MAX: usize = 2_048;
@@ -19,7 +20,7 @@ const BATCHES_MAX: usize = 2_048;
 /// Acquired records with their batches, which may have other records too.
 pub struct Delivery {
     pub acquired: Vec<Acquired>,
-    pub slice: LogSlice,
+    pub slice: RecordSlice,
     /// The bytes of the slice, if the log's cache has them.
     pub copy: Option<Vec<u8>>,
 }
@@ -42,7 +43,7 @@ impl SharePartition {
             .filter(|it| *it < bound && !self.writes.is_failing.get());
         Ok(from
             .map(|it| (it, bound))
-            .filter(|it| *it != self.empty.get()))
+            .filter(|it| *it != self.empty.get() && !self.awaits_store(it.0)))
     }
 
     /// The bytes that count for `MinBytes`: those from the first available record on. The maximum if there are later segments.
@@ -50,7 +51,15 @@ impl SharePartition {
         let Some((from, bound)) = self.readable()? else {
             return Ok(0);
         };
-        let slice = self.plan(from..bound, 0, FirstBatch::Whole)?.run().await;
+        let read = match self
+            .partition
+            .log()?
+            .read(range(from..bound, 0, FirstBatch::Whole))
+        {
+            Err(LogReadError::Tiered { .. }) => return Ok(u64::MAX),
+            read => read.map_err(|error| error.code())?,
+        };
+        let slice = read.run().await;
         let slice = slice.map_err(|error| kafka_error::of_io(&error))?;
         Ok(if slice.segment_end < bound {
             u64::MAX
@@ -73,45 +82,24 @@ impl SharePartition {
         let Some((from, bound)) = self.readable()? else {
             return Ok(None);
         };
-        let read = self.plan(from..bound, bytes_max, first)?;
-        let (copy, aborted) = {
-            let log = self.partition.log()?;
-            let copy = match &read {
-                ReadyOrPendingLogRead::Ready(slice) if !slice.is_empty() => log.cached_copy(slice),
-                _ => None,
-            };
-            (
-                copy,
-                self.settings
-                    .get()
-                    .reads_committed
-                    .then(|| log.aborted_transactions(from, bound)),
-            )
-        };
         let reach = self.change(|window| window.reach(from, demand.records_max));
+        let Some(Found {
+            slice,
+            copy,
+            mut aborted,
+        }) = self.find(range(from..bound, bytes_max, first)).await?
+        else {
+            return Ok(None);
+        };
+        aborted.sort_by_key(|it| std::cmp::Reverse(it.first_offset));
         let mut scan = Scan {
             next: from,
             missing: reach.unwrap_or(0),
+            aborted,
             ..Scan::default()
         };
-        let scanned = async {
-            let slice = read.run().await?;
-            if slice.len >= slice.first_batch_bytes.max(1) {
-                if let Some(look_up) = aborted.filter(|it| !it.is_empty()) {
-                    scan.aborted = look_up.below(slice.segment_end).run().await?;
-                    scan.aborted
-                        .sort_by_key(|it| std::cmp::Reverse(it.first_offset));
-                }
-                slice
-                    .visit_batches(copy.as_deref(), |batch| scan.add(batch))
-                    .await?;
-            }
-            io::Result::Ok(slice)
-        };
-        let slice = scanned.await.map_err(|error| kafka_error::of_io(&error))?;
-        if slice.available_bytes == 0 {
-            self.empty.set((from, bound));
-        }
+        let scanned = slice.visit_batches(copy.as_deref(), |batch| scan.add(batch));
+        scanned.await.map_err(|error| kafka_error::of_io(&error))?;
         self.waiting.read_by.set(None);
         self.waiting.changed.notify();
         // The session may have ended during the read.
@@ -129,23 +117,14 @@ impl SharePartition {
             })
         }))
     }
+}
 
-    fn plan(
-        &self,
-        offsets: Range<Offset>,
-        bytes_max: u32,
-        first: FirstBatch,
-    ) -> Result<ReadyOrPendingLogRead, ErrorCode> {
-        let range = LogReadRange {
-            offset: offsets.start,
-            upper_bound: offsets.end,
-            bytes_max,
-            min_one_batch: first == FirstBatch::Whole,
-        };
-        self.partition
-            .log()?
-            .read(range)
-            .map_err(|error| error.code())
+fn range(offsets: Range<Offset>, bytes_max: u32, first: FirstBatch) -> LogReadRange {
+    LogReadRange {
+        offset: offsets.start,
+        upper_bound: offsets.end,
+        bytes_max,
+        min_one_batch: first == FirstBatch::Whole,
     }
 }
 
@@ -205,8 +184,7 @@ impl Scan {
             |offset| &self.bytes[self.batches.partition_point(|it| it.offsets.end <= offset)];
         let start = bytes_of(delivery.acquired.first()?.offsets.start).start;
         let end = bytes_of(delivery.acquired.last()?.offsets.end - 1).end;
-        delivery.slice.position += u64::from(start);
-        delivery.slice.len = end - start;
+        delivery.slice.narrow(start..end);
         if let Some(copy) = &mut delivery.copy {
             copy.truncate(end as usize);
             copy.drain(..start as usize);

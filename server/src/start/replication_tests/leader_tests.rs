@@ -14,6 +14,7 @@ use crate::shard_requests::fetch_records::{
 use crate::shard_requests::follower_fetch_sessions::{FollowerFetchShardRequest, SessionKey};
 use crate::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
 use crate::shard_requests::readable_replicas::ReadableReplicas;
+use crate::shard_requests::remote_reads::search::Deadline;
 
 impl TestNode {
     async fn find(&self, query: ListOffsetsQuery) -> Result<Option<TimestampAndOffset>, ErrorCode> {
@@ -24,6 +25,7 @@ impl TestNode {
                 query,
             }],
             isolation: FetchIsolation::ReadUncommitted,
+            deadline: Deadline::new(&self.shard, 0),
         };
         let responses = self.shard.send_request(METADATA_SHARD, shard_request);
         responses.await.pop().unwrap()

@@ -5,7 +5,6 @@
 //! the first batch.
 
 use bytes::Bytes;
-use engine::LogSlice;
 use protocol::batch::{BatchError, BatchHeader, BatchView};
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
@@ -15,6 +14,7 @@ use protocol::legacy_record_set::{
 };
 
 use crate::partition::kafka_error;
+use crate::shard_requests::record_slice::RecordSlice;
 
 /// The size of a chunk. A larger batch is one chunk.
 const CHUNK_BYTES: u32 = 128 << 10;
@@ -45,16 +45,16 @@ struct DownConvertedChunk {
 /// Converts a slice of the log to an old format. The result is no longer than the slice or its
 /// first batch. It is returned with the number of converted records.
 pub async fn convert(
-    slice: LogSlice,
+    slice: RecordSlice,
     target: DownConversionTarget,
 ) -> Result<(Vec<u8>, u64), ErrorCode> {
     let (mut set, mut records) = (Vec::new(), 0);
     let mut at = 0;
-    let mut bytes_max = slice.len as usize;
-    while at < slice.len && set.len() < bytes_max {
+    let mut bytes_max = slice.len() as usize;
+    while at < slice.len() && set.len() < bytes_max {
         let mut converted = next(&slice, at, target, CHUNK_BYTES).await?;
         if converted.bytes_read == 0 && converted.stopped_by.is_none() {
-            converted = next(&slice, at, target, slice.len).await?;
+            converted = next(&slice, at, target, slice.len()).await?;
         }
         if set.is_empty() {
             bytes_max = bytes_max.max(converted.first_bytes);
@@ -78,18 +78,15 @@ pub async fn convert(
 
 /// Converts the complete batches in the next `bytes_max` bytes.
 async fn next(
-    slice: &LogSlice,
+    slice: &RecordSlice,
     at: u32,
     target: DownConversionTarget,
     bytes_max: u32,
 ) -> Result<DownConvertedChunk, ErrorCode> {
-    let chunk = LogSlice {
-        position: slice.position + u64::from(at),
-        len: (slice.len - at).min(bytes_max),
-        ..slice.clone()
-    };
-    let bytes = chunk.bytes().await;
-    let bytes = bytes.map_err(|error| kafka_error::of_io(&error))?.freeze();
+    let mut chunk = slice.clone();
+    chunk.narrow(at..at + (slice.len() - at).min(bytes_max));
+    let bytes = chunk.into_bytes().await;
+    let bytes = bytes.map_err(|error| kafka_error::of_io(&error))?;
     Ok(ring::compute(move || convert_chunk(&bytes, target)).await)
 }
 

@@ -1,10 +1,9 @@
-//! Builds the response to a fetch. Its records stay in the files of the logs until they are sent, except for
-//! small slices that the logs have in memory.
+//! Builds the response to a fetch. Its records stay in the files of the logs or the buffers of the store until they
+//! are sent, except for small slices that the logs have in memory.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
 
-use engine::LogSlice;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::fetch::{
@@ -18,6 +17,7 @@ use crate::metrics::scalars::ShardCounterKind;
 use crate::metrics::topics::{TopicCounterKind, TopicCounters};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard_requests::fetch_records::LogReadResult;
+use crate::shard_requests::record_slice::RecordSlice;
 
 /// The id in place of a broker's.
 const NO_REPLICA: i32 = -1;
@@ -88,7 +88,7 @@ pub(super) fn count_records(request: &ApiRequest, read: &LogReadResult) {
 pub(super) fn partition_data(
     partition: PartitionIndex,
     read: &mut LogReadResult,
-    slices: &mut Vec<Option<LogSlice>>,
+    slices: &mut Vec<Option<RecordSlice>>,
 ) -> PartitionData<'static> {
     let copy = read.copy.take().filter(|copy| copy.len() == read.bytes());
     let records = records_of(read.converted.take().or(copy), read.slice.take(), slices);
@@ -124,14 +124,14 @@ fn aborted_transactions(read: &LogReadResult) -> Option<Vec<AbortedTransaction>>
 /// The records of a partition: these bytes, or else a slice that [`piece_of`] takes from `slices`.
 pub fn records_of(
     bytes: Option<Vec<u8>>,
-    slice: Option<LogSlice>,
-    slices: &mut Vec<Option<LogSlice>>,
+    slice: Option<RecordSlice>,
+    slices: &mut Vec<Option<RecordSlice>>,
 ) -> Records<'static> {
     match (bytes, slice) {
         (Some(set), _) => Records::Bytes(Cow::Owned(set)),
         (None, None) => Records::Bytes(Cow::Borrowed(&[])),
         (None, Some(slice)) => {
-            let len = slice.len;
+            let len = slice.len();
             slices.push(Some(slice));
             Records::External {
                 token: slices.len() as u64 - 1,
@@ -142,13 +142,9 @@ pub fn records_of(
 }
 
 /// Takes the slice that a record set of the response refers to.
-pub fn piece_of(slices: &mut [Option<LogSlice>], token: u64) -> BytesOrFileSliceToSend {
+pub fn piece_of(slices: &mut [Option<RecordSlice>], token: u64) -> BytesOrFileSliceToSend {
     let slice = slices[token as usize]
         .take()
         .expect("each slice is sent once");
-    BytesOrFileSliceToSend::File {
-        file: slice.file,
-        position: slice.position,
-        len: slice.len,
-    }
+    slice.into_piece()
 }

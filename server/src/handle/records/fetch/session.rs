@@ -461,6 +461,7 @@ impl CachedPartition {
     fn update_response(&mut self, read: &LogReadResult) -> bool {
         let has_changed = read.bytes() > 0
             || read.is_urgent()
+            || read.error != ErrorCode::None
             || self.high_watermark != Some(read.high_watermark)
             || self.log_start_offset != Some(read.log_start_offset);
         self.log_start_offset = Some(read.log_start_offset);

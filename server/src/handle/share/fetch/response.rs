@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use coordinator::share::state::Refusal;
-use engine::LogSlice;
 use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::share_fetch::{
     AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchResponse,
@@ -15,13 +14,14 @@ use crate::handle::share::{Call, Leaders};
 use crate::metrics::topics::{TopicCounterKind, TopicCounters};
 use crate::partition::TopicIdPartition;
 use crate::request::RequestOutcome;
+use crate::shard_requests::record_slice::RecordSlice;
 use crate::share::acquire::Fetched;
 
 pub struct Response<'a> {
     call: &'a Call<'a>,
     lock_ms: i32,
     topics: BTreeMap<Uuid, BTreeMap<PartitionIndex, PartitionData<'static>>>,
-    slices: Vec<Option<LogSlice>>,
+    slices: Vec<Option<RecordSlice>>,
     leaders: Leaders,
 }
 
@@ -58,11 +58,11 @@ impl<'a> Response<'a> {
         match result {
             Ok(delivery) => {
                 TopicCounters::of(key.topic_id)
-                    .add(TopicCounterKind::BytesOut, delivery.slice.len.into());
+                    .add(TopicCounterKind::BytesOut, delivery.slice.len().into());
                 self.call
                     .request
                     .quotas
-                    .count_acquired(delivery.slice.len, ring::timer::now());
+                    .count_acquired(delivery.slice.len(), ring::timer::now());
                 let records = records_of(delivery.copy, Some(delivery.slice), &mut self.slices);
                 let data = self.partition(key);
                 data.records = Some(records);
