@@ -48,7 +48,7 @@ pub fn alter_topic(
     let none = ConfigOverrides::new();
     topic_config::validate(&after, |row| sources.effective_value(row, &none))
         .map_err(|invalid| ApiError::new(ErrorCode::InvalidConfig, invalid.message))?;
-    tiered::check_change(image, topic, &after)?;
+    tiered::check_change(image, sources, topic, &after)?;
     if image.topic(topic).is_none() {
         let text = format!("The topic '{topic}' does not exist.");
         return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, text));

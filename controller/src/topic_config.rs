@@ -127,9 +127,9 @@ pub const TOPIC_KEYS: &[TopicConfigKey] = &[
     row("leader.replication.throttled.replicas", List, "", ThrottledReplicas, &[],
         "Leaders whose sending to other replicas is throttled, as partition:broker pairs, or * for all."),
     row("local.retention.bytes", Long, "-2", AtLeast(-2), &[same("log.local.retention.bytes")],
-        "Accepted without effect. How many bytes of a tiered partition stay on local disk; -2 takes retention.bytes."),
+        "How many bytes of a tiered partition stay on local disk; -2 takes retention.bytes."),
     row("local.retention.ms", Long, "-2", AtLeast(-2), &[same("log.local.retention.ms")],
-        "Accepted without effect. How long segments of a tiered partition stay on local disk; -2 takes retention.ms."),
+        "How long segments of a tiered partition stay on local disk; -2 takes retention.ms."),
     row("max.compaction.lag.ms", Long, FOREVER_MS, AtLeast(1), &[same("log.cleaner.max.compaction.lag.ms")],
         "Time for which a record of a compacted topic may stay uncompacted."),
     row("max.message.bytes", Int, "1048588", AtLeast(0), &[same("message.max.bytes")],
@@ -155,11 +155,11 @@ pub const TOPIC_KEYS: &[TopicConfigKey] = &[
     row("preallocate", Boolean, "false", Any, &[same("log.preallocate")],
         "Accepted without effect. Whether a new segment's file is allocated at its full size at once."),
     row("remote.log.copy.disable", Boolean, "false", Any, &[],
-        "Accepted without effect. Whether a tiered topic stops copying segments to remote storage and is only read from it."),
+        "Whether a tiered topic stops copying segments to remote storage and is only read from it."),
     row("remote.log.delete.on.disable", Boolean, "false", Any, &[],
-        "Must be `true` to switch off the tiered storage of a topic that Kafka brokers hold."),
+        "Must be `true` to switch off the tiered storage of a topic, which deletes its remote records."),
     row("remote.storage.enable", Boolean, "false", Any, &[],
-        "Tiered storage; `true` is refused."),
+        "Whether closed segments are copied to the remote store. Needs remote.log.storage.system.enable, and excludes compaction."),
     row("retention.bytes", Long, "-1", Any, &[same("log.retention.bytes")],
         "Size of a partition beyond which its oldest segments are deleted; -1 is without limit."),
     row("retention.ms", Long, "604800000", AtLeast(-1), &[synonym("log.retention.ms", Milliseconds), synonym("log.retention.minutes", Minutes), synonym("log.retention.hours", Hours)],
@@ -206,12 +206,6 @@ pub fn validate(
     {
         let text = format!("conflict topic config setting {least} ({min}) > {most} ({max})");
         return Err(InvalidConfig::other(text));
-    }
-    if effective("remote.storage.enable") == Some(ConfigValue::Boolean(true)) {
-        return Err(InvalidConfig::other(
-            "Tiered Storage functionality is disabled in the broker. \
-             Topic cannot be configured with remote log storage.",
-        ));
     }
     Ok(())
 }

@@ -62,6 +62,7 @@ impl Log {
             .topic_partition
             .new_directory_name(PartitionDirectoryKind::Deleted);
         let renamed = parent.join(name);
+        self.segments.discard_from(0);
         disk::rename(&self.directory, &renamed)?;
         if let Err(error) = sync_directory(parent) {
             // After a power loss the old name may be back. The next start then finds that the

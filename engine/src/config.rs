@@ -45,6 +45,17 @@ pub struct CleanupPolicy {
     pub compact: bool,
 }
 
+/// The settings of a topic with `remote.storage.enable=true` (KIP-405).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tiering {
+    /// `local.retention.ms`: older segments leave the disk once they are tiered; `None` means no limit.
+    pub local_retention_ms_max: Option<i64>,
+    /// `local.retention.bytes`: the same by size.
+    pub local_retention_bytes_max: Option<u64>,
+    /// `remote.log.copy.disable`: nothing more is copied, and local segments expire as without tiering.
+    pub is_copy_disabled: bool,
+}
+
 /// The configuration of a topic's logs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogConfig {
@@ -68,6 +79,8 @@ pub struct LogConfig {
     /// `retention.bytes`: the oldest segments are deleted as long as the rest is at least this
     /// large; `None` means no limit.
     pub retention_bytes_max: Option<u64>,
+    /// `Some` if the topic is tiered. The limits of retention then cover both tiers.
+    pub tiering: Option<Tiering>,
     /// `min.cleanable.dirty.ratio`: a log is compacted when more than this share of it is dirty.
     pub cleanable_ratio_min: f64,
     /// `min.compaction.lag.ms`: segments with younger records are not compacted.
@@ -103,6 +116,11 @@ pub struct LogConfig {
 }
 
 impl LogConfig {
+    /// The settings of tiering, if closed segments are copied.
+    pub(crate) fn copying(&self) -> Option<Tiering> {
+        self.tiering.filter(|it| !it.is_copy_disabled)
+    }
+
     /// Whether a client's timestamps are compared with the clock.
     pub(crate) fn limits_timestamps(&self) -> bool {
         self.timestamp_type == MessageTimestampType::CreateTime
@@ -126,6 +144,7 @@ impl Default for LogConfig {
             },
             retention_ms_max: Some(7 * DAY_MS),
             retention_bytes_max: None,
+            tiering: None,
             cleanable_ratio_min: 0.5,
             compaction_lag_ms_min: 0,
             compaction_lag_ms_max: i64::MAX,

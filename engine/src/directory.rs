@@ -88,7 +88,7 @@ struct LogDirectoryCheckpoints {
 pub struct PartitionCheckpoint {
     /// Everything below is durable.
     pub recovery_point: Option<Offset>,
-    /// The log's first offset, if it differs from that of its first segment.
+    /// The log's first offset, if the log is tiered or starts within a segment.
     pub log_start: Option<Offset>,
     /// Everything below is committed.
     pub high_watermark: Option<Offset>,
@@ -410,6 +410,8 @@ impl LogDirectory {
             now,
             health: self.health.clone(),
         })?;
+        let is_listed = checkpoints.log_starts.contains_key(partition);
+        log.is_start_guessed = !is_listed && log.has_remote_part();
         log.set_cleaned_to(checkpoints.cleaned.get(partition).copied());
         Ok(log)
     }
@@ -463,8 +465,7 @@ impl LogDirectory {
         checkpoint::write_offsets(&self.path.join(CLEANED), cleaned)
     }
 
-    /// Replaces the log start offsets of the partitions whose log starts above the base of the
-    /// first segment.
+    /// Replaces the log start offsets of the logs that have a [`Log::checkpointed_start`].
     pub fn write_log_start_offsets(&self, starts: &[(TopicPartition, Offset)]) -> io::Result<()> {
         checkpoint::write_offsets(&self.path.join(LOG_STARTS), starts)
     }

@@ -5,6 +5,7 @@
 
 use crate::directory::checkpoint::EpochStart;
 use protocol::ids::{LeaderEpoch, Offset};
+use std::ops::Range;
 
 /// The end of an epoch's records, as returned by OffsetForLeaderEpoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +52,28 @@ impl LeaderEpochCache {
             start_offset,
         });
         true
+    }
+
+    /// Adds those of `earlier` that precede the first entry of a log with these offsets. Returns whether anything changed.
+    pub(crate) fn prepend(
+        &mut self,
+        earlier: &[(LeaderEpoch, Offset)],
+        offsets: Range<Offset>,
+    ) -> bool {
+        let before = std::mem::take(self);
+        let known = before.starts.iter().map(|it| (it.epoch, it.start_offset));
+        let (latest, end) = known
+            .clone()
+            .next()
+            .unwrap_or((LeaderEpoch(i32::MAX), offsets.end));
+        let earlier = earlier
+            .iter()
+            .filter(|(epoch, start)| *epoch <= latest && *start < end);
+        for (epoch, start) in earlier.copied().chain(known) {
+            self.assign(epoch, start);
+        }
+        self.truncate_from_start(offsets.start);
+        *self != before
     }
 
     /// Removes epochs that start at or after `end`. Returns whether anything changed.

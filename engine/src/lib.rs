@@ -15,6 +15,7 @@
 //!   `producers/load`.
 //! - A move into another log directory: `move_log/future_log` (the copy) → `move_log/exchange`
 //!   (replaces the log).
+//! - Tiered storage: `tiered` (the two starts), `tiered/copy`, `tiered/restart`, and `index_bytes` for remote segments.
 //! - Damage: `verify` finds it, and `repair` rewrites a stopped partition.
 
 pub mod append;
@@ -24,6 +25,7 @@ pub mod config;
 pub mod directory;
 mod disk;
 mod index;
+pub mod index_bytes;
 mod leader_epochs;
 pub mod log;
 pub mod metadata_log_files;
@@ -38,6 +40,7 @@ mod segment;
 mod standalone_tail;
 #[cfg(test)]
 mod tests;
+mod tiered;
 mod truncate;
 pub mod verify;
 
@@ -69,6 +72,7 @@ pub use move_log::future_log::{
 };
 pub use open::error::LogOpenError;
 pub use producers::describe::ActiveProducer;
+pub use producers::restored::RestoredProducers;
 pub use producers::verification::{BatchToVerify, VerificationGuard};
 pub use read::log_slice::LogSlice;
 pub use read::offset_lookup::{ListOffsetsQuery, ReadyOrPendingOffsetLookup, TimestampAndOffset};
@@ -78,3 +82,6 @@ pub use read::{LogReadError, LogReadRange, PendingLogRead, ReadyOrPendingLogRead
 pub use retention::{ExpiredSegmentRange, PlannedLogRetentionCheck, SegmentsPendingDeletion};
 pub use segment::open_files::set_open_segments_max;
 pub use segment::removal::DelayedFileRemoval;
+pub use tiered::Untiered;
+pub use tiered::copy::{CopySource, PlannedCopy, SegmentIndexes, SegmentToCopy};
+pub use tiered::restart::{PlannedTieredStart, TieredStart};

@@ -40,8 +40,11 @@ pub struct Log {
     pub(crate) config: Arc<LogConfig>,
     pub(crate) segments: LogSegments,
     pub(crate) log_start: Offset,
+    /// A tiered log had no checkpointed start, and was opened at 0.
+    pub(crate) is_start_guessed: bool,
     pub(crate) log_end: Offset,
     pub(crate) recovery_point: Offset,
+    pub(crate) tiered_end: Option<Offset>,
     pub(crate) epochs: LeaderEpochCache,
     /// The epochs have changed since the checkpoint was written, and the next write stores them first.
     pub(crate) epochs_dirty: bool,
@@ -165,8 +168,13 @@ impl Log {
             .expire(now, self.config.producer_expiration_ms);
     }
 
-    /// Applies a changed topic configuration. Queued appends were checked with the old one.
+    /// Applies a changed topic configuration. Queued appends were checked with the old one. When tiering ends, the
+    /// log starts with its local records.
     pub fn set_config(&mut self, config: Arc<LogConfig>) {
+        if config.tiering.is_none() {
+            self.advance_log_start(self.local_start_offset());
+            (self.tiered_end, self.is_start_guessed) = (None, false);
+        }
         let active = &mut self.segments.active;
         active.offset_index.set_bytes_max(config.index_bytes_max);
         active.time_index.set_bytes_max(config.index_bytes_max);
@@ -223,7 +231,7 @@ impl Log {
         &self.config
     }
 
-    /// The first offset that may be read.
+    /// The first offset that may be read, from either tier.
     pub fn log_start_offset(&self) -> Offset {
         self.log_start
     }
@@ -282,13 +290,13 @@ impl Log {
         self.health.failure().is_some()
     }
 
-    /// Size of all batches in bytes.
+    /// Size of all local batches in bytes.
     pub fn size_bytes(&self) -> u64 {
         let sealed = self.segments.sealed.iter().map(|s| u64::from(s.end.0));
         sealed.sum::<u64>() + u64::from(self.segments.active.file.end().0)
     }
 
-    /// Base offset of the first segment; may be below the log start offset.
+    /// Base offset of the first segment; may be below the log start offset, and in a tiered log above it.
     pub fn first_segment_offset(&self) -> Offset {
         self.segments.first_base()
     }
@@ -309,6 +317,13 @@ impl Log {
 }
 
 impl LogSegments {
+    /// Marks the sealed segments from index `at` on, whose records are about to be removed.
+    pub(crate) fn discard_from(&self, at: usize) {
+        self.sealed[at..]
+            .iter()
+            .for_each(|it| it.file_state.discard());
+    }
+
     pub(crate) fn first_base(&self) -> Offset {
         self.sealed
             .first()

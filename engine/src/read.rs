@@ -67,6 +67,16 @@ pub enum LogReadError {
         /// The offset that the next appended record gets.
         log_end: Offset,
     },
+    /// The offset is only in the remote store.
+    #[error("offset {offset} is in the remote part of the log, [{log_start}, {local_start})")]
+    Tiered {
+        /// The requested offset.
+        offset: Offset,
+        /// The log's first offset.
+        log_start: Offset,
+        /// The first offset on this disk.
+        local_start: Offset,
+    },
 }
 
 impl LogReadError {
@@ -75,6 +85,7 @@ impl LogReadError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
+            Self::Tiered { .. } => ErrorCode::OffsetMovedToTieredStorage,
         }
     }
 }
@@ -135,6 +146,14 @@ impl Log {
                 offset,
                 log_start,
                 log_end,
+            });
+        }
+        let local_start = self.local_start_offset();
+        if offset < local_start {
+            return Err(LogReadError::Tiered {
+                offset,
+                log_start,
+                local_start,
             });
         }
         let from = LogReadRange {

@@ -204,7 +204,7 @@ impl Plan {
     }
 
     fn replace_lost(&mut self, progress: Progress<'_>) -> io::Result<()> {
-        let mut transactions = Transactions::new(self.partition.start());
+        let mut transactions = Transactions::new(&self.partition)?;
         let (mut merge, mut copied, mut lost) = (Merge::new(self), Vec::new(), Vec::new());
         for segment in &self.partition.segments {
             transactions.begin_segment(segment)?;

@@ -6,15 +6,22 @@
 //! the files and decides, [`Log::drop_expired`] removes the segments from the log and returns the
 //! pending rename of their files. If the active segment has expired too, the caller closes it first
 //! ([`Log::start_roll`]).
+//!
+//! A log that is copied to a remote store has the limits `local.retention.*` instead. Its segments go only when the
+//! store has them, and the log start stays. An active segment over the limit is only closed, so that it can be copied.
 
 use crate::config::LogConfig;
+use crate::directory::partition_files::EPOCHS;
 use crate::directory::partition_name::TopicPartition;
+use crate::disk;
 use crate::log::Log;
-use crate::segment::file_name::SegmentFileKind;
+use crate::open::leftover_files;
+use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
 use crate::segment::record_times::{Purpose, RecordTimes};
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::{SealedSegment, modified};
 use crate::segment::{file_name, removal};
+use crate::tiered::snapshots;
 use protocol::ids::{Offset, TimestampMs};
 use ring::file::File;
 use std::io;
@@ -30,6 +37,8 @@ pub struct PlannedLogRetentionCheck {
     log_start: Offset,
     log_end: Offset,
     high_watermark: Offset,
+    tiered_end: Option<Offset>,
+    directory: Arc<Path>,
     config: Arc<LogConfig>,
     partition: TopicPartition,
     future_reported: Arc<AtomicBool>,
@@ -55,6 +64,8 @@ pub struct ExpiredSegmentRange {
     /// All segments that end at or before this offset.
     before: Offset,
     with_active: bool,
+    /// They have exceeded only the local limits.
+    is_local: bool,
 }
 
 /// Segments removed from the log, whose files must be renamed.
@@ -64,7 +75,7 @@ pub struct SegmentsPendingDeletion {
     partition: TopicPartition,
     directory: Arc<Path>,
     segments: Vec<Arc<SealedSegment>>,
-    snapshots: Vec<Offset>,
+    is_local: bool,
     delay_ms: i64,
 }
 
@@ -96,6 +107,8 @@ impl Log {
             log_start: self.log_start,
             log_end: self.log_end,
             high_watermark,
+            tiered_end: self.tiered_end,
+            directory: self.directory.clone(),
             config: self.config.clone(),
             partition: self.topic_partition.clone(),
             future_reported: self.future_reported.clone(),
@@ -111,12 +124,17 @@ impl Log {
         }
     }
 
-    /// Removes the segments from the log and increases its start offset; `None` if there are none.
+    /// Removes the segments from the log and increases its start, or only its local start; `None` if there are none.
     /// The active segment stays.
     pub fn drop_expired(
         &mut self,
         expired: ExpiredSegmentRange,
     ) -> Option<SegmentsPendingDeletion> {
+        let is_local = self.config.copying().is_some();
+        let is_tiered = Some(expired.before) <= self.tiered_end.max(Some(self.log_start));
+        if is_local != expired.is_local || (is_local && !is_tiered) {
+            return None; // The log has changed since the check.
+        }
         let before = expired.before.min(self.segments.active.base_offset);
         let ends = (0..).map_while(|at| self.segments.next_base(at));
         let count = ends.take_while(|end| *end <= before).count();
@@ -127,19 +145,25 @@ impl Log {
         let segments: Vec<_> = sealed.drain(..count).collect();
         let is_gone = |base: Offset| segments.iter().any(|s| s.base_offset == base);
         self.flush.unsynced.retain(|s| !is_gone(s.base_offset));
-        let snapshots = self.snapshots.offsets.extract_if(.., |at| is_gone(*at));
-        let snapshots: Vec<_> = snapshots.collect();
+        self.snapshots.offsets.retain(|at| !is_gone(*at));
         let first = self.segments.first_base();
-        self.advance_log_start(first);
-        tracing::info!(
-            partition = %self.topic_partition, segments = count, log_start = %self.log_start,
-            "deleting expired segments"
-        );
+        if is_local && first > self.log_start {
+            tracing::info!(
+                partition = %self.topic_partition, segments = count, local_start = %first,
+                "deleting local segments that are in the remote store"
+            );
+        } else {
+            self.advance_log_start(first);
+            tracing::info!(
+                partition = %self.topic_partition, segments = count, log_start = %self.log_start,
+                "deleting expired segments"
+            );
+        }
         Some(SegmentsPendingDeletion {
             partition: self.topic_partition.clone(),
             directory: self.directory.clone(),
             segments,
-            snapshots,
+            is_local,
             delay_ms: self.config.file_delete_delay_ms,
         })
     }
@@ -149,25 +173,62 @@ impl PlannedLogRetentionCheck {
     /// Runs the check; `None` if no segment has expired.
     pub fn run_blocking(&self, now: TimestampMs) -> io::Result<Option<ExpiredSegmentRange>> {
         let mut count = self.while_deletable(0, |at| Ok(self.is_below_start(at)))?;
-        if self.config.cleanup.delete {
-            count = self.exceeding_size(count)?;
-            count = self.exceeding_age(count, now)?;
+        let (config, local) = (&self.config, self.config.copying());
+        if config.cleanup.delete {
+            let bytes_max = local.map_or(config.retention_bytes_max, |it| {
+                it.local_retention_bytes_max
+            });
+            let age_ms_max = local.map_or(config.retention_ms_max, |it| it.local_retention_ms_max);
+            count = self.exceeding_size(count, bytes_max)?;
+            count = self.exceeding_age(count, age_ms_max, now)?;
         }
         if count == 0 {
             return Ok(None);
         }
         Ok(Some(ExpiredSegmentRange {
-            before: self.end_of(count - 1),
+            before: match local {
+                Some(_) => self.prepare_local_start(count.min(self.sealed.len()))?,
+                None => self.end_of(count - 1),
+            },
             with_active: count > self.sealed.len(),
+            is_local: local.is_some(),
         }))
+    }
+
+    /// Makes durable what cannot be rebuilt without the first `count` segments, and returns their end.
+    fn prepare_local_start(&self, count: usize) -> io::Result<Offset> {
+        let (start, directory) = (self.base_of(count), &self.directory);
+        if count == 0 || start <= self.log_start {
+            return Ok(start);
+        }
+        let sync = |path: &Path| disk::sync_all(&disk::open_to_read(path)?);
+        // After a crash the log may begin with any of them.
+        for at in 1..=count {
+            snapshots::after(directory, &self.sealed[..at], self.base_of(at))?;
+            sync(&file_name::path(
+                directory,
+                self.base_of(at),
+                SegmentFileKind::Snapshot,
+            ))?;
+        }
+        sync(&directory.join(EPOCHS))?;
+        sync(directory)?;
+        Ok(start)
+    }
+
+    /// Whether a closed segment has records that are only on this disk, and are going to be copied.
+    fn awaits_copy(&self, at: usize) -> bool {
+        self.config.copying().is_some()
+            && at < self.sealed.len()
+            && Some(self.end_of(at)) > self.tiered_end.max(Some(self.log_start))
     }
 
     fn is_below_start(&self, at: usize) -> bool {
         at < self.sealed.len() && self.end_of(at) <= self.log_start
     }
 
-    fn exceeding_size(&self, from: usize) -> io::Result<usize> {
-        let Some(bytes_max) = self.config.retention_bytes_max else {
+    fn exceeding_size(&self, from: usize, bytes_max: Option<u64>) -> io::Result<usize> {
+        let Some(bytes_max) = bytes_max else {
             return Ok(from);
         };
         let total: u64 = (from..=self.sealed.len()).map(|at| self.bytes(at)).sum();
@@ -181,16 +242,26 @@ impl PlannedLogRetentionCheck {
         })
     }
 
-    fn exceeding_age(&self, from: usize, now: TimestampMs) -> io::Result<usize> {
-        let Some(age_ms_max) = self.config.retention_ms_max else {
+    fn exceeding_age(
+        &self,
+        from: usize,
+        age_ms_max: Option<i64>,
+        now: TimestampMs,
+    ) -> io::Result<usize> {
+        let Some(age_ms_max) = age_ms_max else {
             return Ok(from);
         };
         self.while_deletable(from, |at| {
             let newest = self.largest_timestamp_blocking(at)?;
+            let kept_since = TimestampMs(now.0.saturating_sub(age_ms_max));
+            if self.config.copying().is_some() {
+                // No record is lost, so a wrong timestamp need not fill the disk.
+                let closed_at = self.sealed.get(at).and_then(|it| it.closed_at);
+                return Ok(closed_at.filter(|_| newest > now).unwrap_or(newest) < kept_since);
+            }
             if newest.0.saturating_sub(now.0) >= FUTURE_MS_MIN {
                 self.report_future(self.base_of(at), newest, now);
             }
-            let kept_since = TimestampMs(now.0.saturating_sub(age_ms_max));
             Ok(newest < kept_since && !self.has_since_blocking(at, kept_since)?)
         })
     }
@@ -227,7 +298,11 @@ impl PlannedLogRetentionCheck {
         let mut at = from;
         while at <= self.sealed.len() {
             let last_and_empty = at == self.sealed.len() && self.active.bytes == 0;
-            if self.end_of(at) > self.high_watermark || last_and_empty || !wanted(at)? {
+            if self.end_of(at) > self.high_watermark
+                || last_and_empty
+                || self.awaits_copy(at)
+                || !wanted(at)?
+            {
                 break;
             }
             at += 1;
@@ -269,15 +344,41 @@ impl SegmentsPendingDeletion {
     /// Renames the files, so that the next start ignores them. They can be removed when no reader
     /// uses them any more.
     pub fn run_blocking(self) -> io::Result<DelayedFileRemoval> {
-        let mut renamed = Vec::new();
+        let mut renamed = if self.is_local {
+            self.mark_left_over()?
+        } else {
+            Vec::new()
+        };
         for segment in &self.segments {
-            renamed.extend(removal::mark_sealed_deleted(&self.directory, segment)?);
+            renamed.extend(match self.is_local {
+                true => removal::mark_tiered_deleted(&self.directory, segment)?,
+                false => removal::mark_sealed_deleted(&self.directory, segment)?,
+            });
         }
-        for at in &self.snapshots {
-            renamed.extend(removal::mark_snapshot_deleted(&self.directory, *at)?);
+        for segment in &self.segments {
+            renamed.extend(removal::mark_snapshot_deleted(
+                &self.directory,
+                segment.base_offset,
+            )?);
         }
         tracing::debug!(partition = %self.partition, files = renamed.len(), "renamed expired segments to .deleted");
         let bytes = self.segments.iter().map(|it| u64::from(it.end.0)).sum();
         Ok(DelayedFileRemoval::of_files(renamed, self.delay_ms).paced(bytes))
+    }
+
+    /// Renames the segments of an earlier deletion that has failed. After the next start, readers would skip the gap
+    /// behind them instead of reading it from the store.
+    fn mark_left_over(&self) -> io::Result<Vec<PathBuf>> {
+        let mut files = leftover_files::list(&self.directory)?;
+        files.retain(|it| {
+            (it.kind, it.stage) == (SegmentFileKind::Log, SegmentFileStage::Current)
+                && it.base_offset < self.segments[0].base_offset
+        });
+        files.sort_by_key(|it| it.base_offset);
+        let mut renamed = Vec::new();
+        for file in files {
+            renamed.extend(removal::mark_deleted(&self.directory, file.base_offset)?);
+        }
+        Ok(renamed)
     }
 }

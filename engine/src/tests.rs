@@ -25,6 +25,7 @@ mod scenarios;
 mod space_ahead;
 mod standalone_tail;
 mod tail_cache;
+mod tiered;
 mod truncate;
 mod world;
 mod zeroes_ahead;

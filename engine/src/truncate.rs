@@ -7,7 +7,7 @@
 
 use crate::append::roll;
 use crate::append::roll::FinalIndexEntries;
-use crate::directory::{checkpoint, partition_files};
+use crate::directory::checkpoint::{EpochStart, EpochsToStore};
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::entry::{
@@ -34,6 +34,9 @@ use std::sync::Arc;
 impl Log {
     /// Removes all records from `target` on. Changes no records if the log ends before that.
     ///
+    /// Below the local start of a tiered log the producers' states are unknown. The log then ends at its log start, and
+    /// is filled again like a new replica.
+    ///
     /// # Panics
     /// If a write or a flush is in flight.
     pub fn truncate_to(
@@ -51,7 +54,7 @@ impl Log {
             return Ok(Vec::new());
         }
         if target < self.segments.first_base() {
-            return self.truncate_fully_and_start_at(target, now);
+            return self.truncate_fully_and_start_at(target.min(self.log_start), now);
         }
         tracing::info!(partition = %self.topic_partition, from = %self.log_end, to = %target, "truncating a log");
         let truncated = self.truncate_within(target, now);
@@ -112,7 +115,7 @@ impl Log {
         }
     }
 
-    fn offline_if_failed<T>(&mut self, done: io::Result<T>) -> io::Result<T> {
+    pub(crate) fn offline_if_failed<T>(&mut self, done: io::Result<T>) -> io::Result<T> {
         done.inspect_err(|error| self.go_offline(&format!("truncation failed: {error}")))
     }
 
@@ -124,12 +127,10 @@ impl Log {
         let active = &self.segments.active;
         FinalIndexEntries::of(active).store_blocking(&self.directory)?;
         let at = self.segments.floor(target);
+        self.segments.discard_from(at);
+        self.snapshots.list_again(&self.directory)?;
         let (base, end) = match self.segments.sealed.get(at) {
-            Some(segment) => {
-                // It will be written again; current readers must not replace its indexes.
-                segment.file_state.forbid_replacement();
-                (segment.base_offset, segment.end)
-            }
+            Some(segment) => (segment.base_offset, segment.end),
             None => (active.base_offset, active.file.end()),
         };
         let mut removed = Vec::new();
@@ -150,6 +151,8 @@ impl Log {
         self.segments.active = active;
         Arc::make_mut(&mut self.segments.sealed).truncate(at);
         self.log_end = target;
+        // The remote segment with the target has records that this log no longer has, and its start is unknown here.
+        self.tiered_end = self.tiered_end.filter(|end| *end <= target);
         self.compaction.forget_from(target);
         self.log_start = self.log_start.min(target);
         self.recovery_point = self.recovery_point.min(target);
@@ -160,11 +163,14 @@ impl Log {
         Ok(self.removal_of(removed))
     }
 
-    fn restart_at(
+    pub(crate) fn restart_at(
         &mut self,
         start: Offset,
         now: TimestampMs,
     ) -> io::Result<Vec<DelayedFileRemoval>> {
+        self.segments.discard_from(0);
+        self.snapshots.list_again(&self.directory)?;
+        (self.tiered_end, self.is_start_guessed) = (None, false);
         let mut removed = Vec::new();
         for segment in self.segments.sealed.iter() {
             removed.extend(removal::mark_sealed_deleted(&self.directory, segment)?);
@@ -269,11 +275,18 @@ impl Log {
     }
 
     pub(crate) fn store_epochs(&mut self) -> io::Result<()> {
-        let path = self.directory.join(partition_files::EPOCHS);
-        checkpoint::write_epochs(&path, self.epochs.entries())?;
+        self.epochs_to_store(self.epochs.entries())
+            .store(&self.directory)?;
         self.epochs_dirty = false;
         self.flush.new_names = true;
         Ok(())
+    }
+
+    pub(crate) fn epochs_to_store(&self, entries: &[EpochStart]) -> EpochsToStore {
+        EpochsToStore {
+            entries: entries.to_vec(),
+            has_remote_part: self.has_remote_part() && !entries.is_empty(),
+        }
     }
 }
 

@@ -56,6 +56,9 @@ pub enum AfterFetch {
     BeginAt(Offset),
     /// Request the leader's log start and end offsets, for [`Follower::on_leader_range`].
     RequestRange,
+    /// The next records are only in the remote store. Restart the log at the end of a remote segment of the leader's
+    /// log, report [`Follower::on_truncated`], and fetch.
+    SkipTiered,
     /// Fetch, or first request the leader's range if [`Follower::must_truncate`].
     Fetch,
     /// Fetch after a pause (`replica.fetch.backoff.ms`).
@@ -178,6 +181,9 @@ impl Follower {
                 AfterFetch::Truncate(end.max(present.log_start))
             }
             LeaderFetchResult::Rejected(ErrorCode::OffsetOutOfRange) => AfterFetch::RequestRange,
+            LeaderFetchResult::Rejected(ErrorCode::OffsetMovedToTieredStorage) => {
+                AfterFetch::SkipTiered
+            }
             LeaderFetchResult::Rejected(ErrorCode::FencedLeaderEpoch) => AfterFetch::AwaitEpoch,
             LeaderFetchResult::Rejected(_) => AfterFetch::Pause,
         }
@@ -288,6 +294,10 @@ mod tests {
             (
                 rejected(ErrorCode::FencedLeaderEpoch),
                 AfterFetch::AwaitEpoch,
+            ),
+            (
+                rejected(ErrorCode::OffsetMovedToTieredStorage),
+                AfterFetch::SkipTiered,
             ),
             (rejected(ErrorCode::UnknownLeaderEpoch), AfterFetch::Pause),
             (rejected(ErrorCode::NotLeaderOrFollower), AfterFetch::Pause),

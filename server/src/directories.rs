@@ -376,12 +376,11 @@ impl LogDirectories {
 
     /// The checkpoint entries of a log at this time.
     pub fn checkpoint_of(&self, log: &Log, high_watermark: Offset) -> PartitionCheckpointOffsets {
-        let log_start = log.log_start_offset();
         PartitionCheckpointOffsets {
             partition: log.topic_partition().clone(),
             directory: self.id_of(log),
             recovery_point: log.recovery_point(),
-            log_start: (log_start > log.first_segment_offset()).then_some(log_start),
+            log_start: log.checkpointed_start(),
             high_watermark,
             cleaned_to: log.cleaned_to(),
         }

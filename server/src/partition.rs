@@ -27,6 +27,7 @@ pub(crate) mod offline;
 mod pending_appends;
 mod replace_log;
 pub(crate) mod replica_metrics;
+pub(crate) mod restoration;
 pub(crate) mod result_collector;
 mod retention;
 mod role;
@@ -35,6 +36,7 @@ mod task_states;
 #[cfg(test)]
 mod tests;
 mod throttled_replicas;
+mod tiered;
 pub(crate) mod truncate_log;
 pub(crate) mod unflushed_writes;
 mod waiting_fetches;
@@ -207,6 +209,7 @@ pub struct Partition {
     pub key: TopicIdPartition,
     /// Those of its topic on this shard.
     pub counters: Rc<TopicCounters>,
+    pub restoration: restoration::Restoration,
     state: RefCell<PartitionMutableState>,
     /// Notified when a task has ended its turn, so that a condition of [`Partition::wait_until`] may hold.
     task_ended: LocalNotify,
@@ -268,7 +271,7 @@ impl Partition {
         if metadata.leader == Some(me) {
             log.begin_leader_epoch(metadata.leader_epoch);
         }
-        let (start, end) = (log.log_start_offset(), log.log_end_offset());
+        let (start, end) = (log.local_start_offset(), log.log_end_offset());
         let high_watermark = opening.high_watermark.unwrap_or(start).clamp(start, end);
         let min_insync_replicas = settings.min_insync_replicas;
         let counters = TopicCounters::of(key.topic_id);
@@ -302,6 +305,7 @@ impl Partition {
             topic: opening.topic,
             key,
             counters,
+            restoration: restoration::Restoration::of(metadata),
             state: RefCell::new(state),
             task_ended: LocalNotify::new(),
             linger_ended: LocalNotify::new(),
@@ -315,7 +319,12 @@ impl Partition {
         state.min_insync_replicas = settings.min_insync_replicas;
         state.conversion = settings.conversion;
         state.throttled = ReplicaThrottleFlags::new(&settings.throttled, &self.key);
+        let start = state.log.get().map(Log::log_start_offset);
         state.log.set_config(Arc::new(settings.log.clone()));
+        // The end of tiering raises it.
+        if state.log.get().map(Log::log_start_offset) != start {
+            state.fetches.mark_changed();
+        }
         drop(state);
         self.on_replica_progress(|leader| {
             leader.require(settings.min_insync_replicas);

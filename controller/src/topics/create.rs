@@ -6,6 +6,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
 use protocol::topic_name;
 
+use super::restore::Restore;
 use super::{
     CommitOrValidate, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, new_partition,
     too_large, zk_assignment,
@@ -32,6 +33,8 @@ pub struct NewTopic {
     pub assignments: Vec<(i32, Vec<BrokerId>)>,
     /// The topic's own settings as key and value, which override the broker's defaults.
     pub configs: Vec<(String, Option<String>)>,
+    /// `Some` if the topic continues one whose records are in the bucket.
+    pub restore: Option<Restore>,
 }
 
 impl NewTopic {
@@ -43,6 +46,7 @@ impl NewTopic {
             replication_factor: -1,
             assignments: Vec::new(),
             configs: Vec::new(),
+            restore: None,
         }
     }
 }
@@ -92,6 +96,11 @@ pub fn create(
     draw: &mut dyn RandomSource,
 ) -> Result<MetadataRecordsAndResponse<CreateTopicsResults>, ApiError> {
     check_total(defaults, topics)?;
+    // Each is checked against the image alone.
+    if topics.iter().filter(|it| it.restore.is_some()).count() > 1 {
+        let text = "A request can restore only one topic.";
+        return Err(ApiError::new(ErrorCode::InvalidRequest, text));
+    }
     let twice = duplicates(topics.iter().map(|topic| &*topic.name));
     let mut records = Vec::new();
     let mut results = CreateTopicsResults::new();
@@ -139,6 +148,7 @@ fn create_one(
 ) -> Result<(CreatedTopic, Vec<MetadataRecord>), ApiError> {
     check_name(image, &topic.name)?;
     let overrides = check_configs(defaults, &topic.configs)?;
+    crate::tiered::check_new(image, &defaults.sources, &overrides)?;
     let partitions = if image.is_of_zookeeper() {
         let placed = zk_assignment::of_new_topic(image, defaults, topic, draw)?;
         let with_isr = |replicas: &Vec<_>| (replicas.clone(), active(image, replicas));
@@ -148,7 +158,8 @@ fn create_one(
     } else {
         assigned_partitions(image, topic)?
     };
-    let id = draw_uuid(draw);
+    let restore = topic.restore.as_ref();
+    let id = restore.map_or_else(|| draw_uuid(draw), |it| it.id);
     let mut records = vec![topic_record(&topic.name, id)];
     // Kafka writes overrides between the topic and its partitions.
     for (name, value) in &overrides {
@@ -160,6 +171,10 @@ fn create_one(
     }
     for (index, (replicas, isr)) in (0..).zip(&partitions) {
         records.push(new_partition(image, id, index, replicas, isr));
+    }
+    if let Some(restore) = restore {
+        restore.check(image, &topic.name, &overrides, partitions.len())?;
+        restore.amend(image, &mut records)?;
     }
     let created = CreatedTopic {
         id,

@@ -2,7 +2,9 @@
 
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
-use protocol::topic_name::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
+use protocol::topic_name::{
+    CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE, TRANSACTION_STATE,
+};
 
 use super::{
     CommitOrValidate, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, new_partition,
@@ -106,6 +108,7 @@ fn check_not_hashed(image: &MetadataImage, name: &str) -> Result<(), ApiError> {
     let (keys, state) = match name {
         _ if image.topic(name).is_none() => return Ok(()),
         CONSUMER_OFFSETS => ("groups", "committed offsets"),
+        REMOTE_LOG_METADATA => ("tiered partitions", "remote segments"),
         SHARE_GROUP_STATE => ("share groups", "acknowledgements"),
         TRANSACTION_STATE => ("transactional ids", "producer ids and open transactions"),
         _ => return Ok(()),

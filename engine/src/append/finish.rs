@@ -159,7 +159,8 @@ impl Log {
             roll.old.lengths,
             config.index_interval_bytes,
         )
-        .with_record_times(old.record_times);
+        .with_record_times(old.record_times)
+        .with_closed_at(Some(in_flight.now));
         let sealed = match roll.place {
             Some(place) => Arc::new(sealed.with_file(old.file.shared().clone(), place)),
             None => {

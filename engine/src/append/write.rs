@@ -10,8 +10,7 @@
 use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::roll::PlannedSegmentRoll;
 use crate::append::{reserve_blocks, zeroes};
-use crate::directory::checkpoint::EpochStart;
-use crate::directory::{checkpoint, partition_files};
+use crate::directory::checkpoint::EpochsToStore;
 use crate::disk;
 use crate::disk::reserves::{Priority, space};
 use crate::index::active::PendingIndexEntries;
@@ -38,7 +37,7 @@ use std::task::{Context, Poll, Waker};
 pub struct PlannedLogWrite {
     directory: Arc<Path>,
     priority: Priority,
-    epochs: Option<Vec<EpochStart>>,
+    epochs: Option<Box<EpochsToStore>>,
     roll: Option<Box<PlannedSegmentRoll>>,
     /// After a roll it goes to the new file.
     write: FileWrite,
@@ -103,7 +102,7 @@ impl PlannedLogWrite {
         let epochs = changed
             .or(stale)
             .filter(|_| !pieces.is_empty())
-            .map(<[_]>::to_vec);
+            .map(|entries| Box::new(log.epochs_to_store(entries)));
         let unused_bytes = log.segments.active.file.unused_bytes();
         let recent_bytes =
             log.write_rate
@@ -206,9 +205,7 @@ impl PlannedLogWrite {
         }
         if let Some(epochs) = self.epochs.take() {
             let directory = self.directory.clone();
-            let stored = caller.call(DiskCallKind::Change, move || {
-                store_epochs(&directory, &epochs)
-            });
+            let stored = caller.call(DiskCallKind::Change, move || epochs.store(&directory));
             stored
                 .await
                 .map_err(|error| LogWriteFailure::before_a_byte(&error))?;
@@ -423,8 +420,4 @@ pub(crate) fn is_transient(error: &io::Error) -> bool {
     ];
     crate::disk::error::errno(error).is_some_and(|errno| passing.contains(&errno))
         || error.kind() == io::ErrorKind::WriteZero
-}
-
-fn store_epochs(directory: &Path, epochs: &[EpochStart]) -> io::Result<()> {
-    checkpoint::write_epochs(&directory.join(partition_files::EPOCHS), epochs)
 }

@@ -3,6 +3,7 @@
 //!
 //! Blocking system calls: for start-up and `ring::offload`.
 
+use crate::directory::partition_files;
 use crate::directory::partition_name::TopicPartition;
 use crate::disk;
 use crate::disk::atomic_file;
@@ -46,13 +47,22 @@ pub(crate) fn write_offsets(path: &Path, offsets: &[(TopicPartition, Offset)]) -
 
 /// Reads a `leader-epoch-checkpoint`.
 pub(crate) fn read_epochs(path: &Path) -> io::Result<Vec<EpochStart>> {
-    read_entries(path, |words| match words {
+    read_entries(path, parse_epoch)
+}
+
+/// Parses the text of a `leader-epoch-checkpoint`, or returns what is wrong with it.
+pub(crate) fn decode_epochs(text: &str) -> Result<Vec<EpochStart>, String> {
+    parse_entries(text, parse_epoch)
+}
+
+fn parse_epoch(words: &[&str]) -> Option<EpochStart> {
+    match words {
         [epoch, offset] => Some(EpochStart {
             epoch: LeaderEpoch(epoch.parse().ok()?),
             start_offset: Offset(offset.parse().ok()?),
         }),
         _ => None,
-    })
+    }
 }
 
 /// The entries of a `leader-epoch-checkpoint`; `None` if it is damaged, or empty after a crash. The
@@ -80,11 +90,33 @@ fn is_empty_file(path: &Path) -> io::Result<bool> {
 /// Replaces a `leader-epoch-checkpoint` without a sync: the next flush syncs it together with the
 /// batches.
 pub(crate) fn write_epochs(path: &Path, epochs: &[EpochStart]) -> io::Result<()> {
+    atomic_file::replace_derived(path, &encode_epochs(epochs))
+}
+
+/// The next content of a log's `leader-epoch-checkpoint`.
+#[derive(Debug)]
+pub(crate) struct EpochsToStore {
+    pub(crate) entries: Vec<EpochStart>,
+    /// No local batch has the epochs of remote records, so a power loss must not damage the file.
+    pub(crate) has_remote_part: bool,
+}
+
+impl EpochsToStore {
+    pub(crate) fn store(&self, directory: &Path) -> io::Result<()> {
+        let path = directory.join(partition_files::EPOCHS);
+        match self.has_remote_part {
+            true => atomic_file::replace(&path, &encode_epochs(&self.entries)),
+            false => write_epochs(&path, &self.entries),
+        }
+    }
+}
+
+pub(crate) fn encode_epochs(epochs: &[EpochStart]) -> Vec<u8> {
     let mut text = head(epochs.len());
     for entry in epochs {
         text += &format!("{} {}\n", entry.epoch, entry.start_offset);
     }
-    atomic_file::replace_derived(path, text.as_bytes())
+    text.into_bytes()
 }
 
 fn head(count: usize) -> String {
@@ -95,27 +127,30 @@ fn read_entries<T>(path: &Path, parse: impl Fn(&[&str]) -> Option<T>) -> io::Res
     let Some(text) = atomic_file::read(path)? else {
         return Ok(Vec::new());
     };
+    parse_entries(&text, parse).map_err(|what| invalid_file(path, what))
+}
+
+fn parse_entries<T>(text: &str, parse: impl Fn(&[&str]) -> Option<T>) -> Result<Vec<T>, String> {
     let mut lines = text.trim_end().lines().map(str::trim_end);
-    let bad = |what: &str| invalid_file(path, what);
     match lines.next() {
         None => return Ok(Vec::new()),
         Some(VERSION) => {}
-        Some(other) => return Err(bad(&format!("unknown checkpoint version {other:?}"))),
+        Some(other) => return Err(format!("unknown checkpoint version {other:?}")),
     }
     let Some(count) = lines.next() else {
         return Ok(Vec::new());
     };
     let count: usize = count
         .parse()
-        .map_err(|_| bad(&format!("malformed count {count:?}")))?;
+        .map_err(|_| format!("malformed count {count:?}"))?;
     let mut entries = Vec::new();
     for line in lines {
         let words: Vec<&str> = line.split_whitespace().collect();
-        entries.push(parse(&words).ok_or_else(|| bad(&format!("malformed line {line:?}")))?);
+        entries.push(parse(&words).ok_or_else(|| format!("malformed line {line:?}"))?);
     }
     let found = entries.len();
     if found != count {
-        return Err(bad(&format!("expected {count} entries, found {found}")));
+        return Err(format!("expected {count} entries, found {found}"));
     }
     Ok(entries)
 }

@@ -9,6 +9,9 @@ use std::path::Path;
 /// Name of the file with the start of each leader epoch.
 pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 
+/// Name of the file with the epochs that a tiered log has after its restart.
+pub(crate) const NEXT_EPOCHS: &str = "chiplog.epochs";
+
 /// Name of the file with the topic's id.
 pub(crate) const METADATA: &str = "partition.metadata";
 

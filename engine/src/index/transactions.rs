@@ -15,6 +15,7 @@ use crate::segment::sealed::SealedSegment;
 use protocol::ids::{Offset, ProducerId};
 use std::fs::OpenOptions;
 use std::io;
+use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -107,17 +108,29 @@ impl PlannedTxnIndexLookup {
         let sealed = self.sealed.iter();
         let sealed = sealed.map(|s| s.open_blocking(TxnIndex, |path| disk::read(path)));
         for content in sealed.chain(self.active.iter().map(|path| disk::read(path))) {
-            for entry in TxnIndexEntry::decode_all(&content?) {
-                if entry.last_offset >= self.from && entry.aborted.first_offset < self.upper_bound {
-                    found.push(entry.aborted);
-                }
-                if entry.last_stable_offset >= self.upper_bound {
-                    return Ok(found);
-                }
+            if collect(&content?, self.from..self.upper_bound, &mut found).is_break() {
+                break;
             }
         }
         Ok(found)
     }
+}
+
+/// Adds the transactions of one index that have records among `offsets`. `Break` if later indexes have none.
+pub(crate) fn collect(
+    content: &[u8],
+    offsets: Range<Offset>,
+    found: &mut Vec<AbortedTransaction>,
+) -> ControlFlow<()> {
+    for entry in TxnIndexEntry::decode_all(content) {
+        if entry.last_offset >= offsets.start && entry.aborted.first_offset < offsets.end {
+            found.push(entry.aborted);
+        }
+        if entry.last_stable_offset >= offsets.end {
+            return ControlFlow::Break(());
+        }
+    }
+    ControlFlow::Continue(())
 }
 
 impl TxnIndexEntry {
@@ -194,6 +207,13 @@ impl PendingTxnIndexEntries {
 /// which are in the segment. The last stable offset may be before the transaction, since an older
 /// one may still be open.
 pub(crate) fn is_valid(content: &[u8], base_offset: Offset) -> bool {
+    let is_stable_behind = |it: TxnIndexEntry| it.last_stable_offset.0 - 1 <= it.last_offset.0;
+    is_ordered(content, base_offset) && TxnIndexEntry::decode_all(content).all(is_stable_behind)
+}
+
+/// Like [`is_valid`], for an index that cannot be rebuilt: a Kafka follower may write a last stable offset beyond the
+/// marker.
+pub(crate) fn is_ordered(content: &[u8], base_offset: Offset) -> bool {
     let mut least = base_offset;
     let mut is_next = |bytes: &[u8]| {
         let entry = TxnIndexEntry::decode(bytes);
@@ -203,8 +223,7 @@ pub(crate) fn is_valid(content: &[u8], base_offset: Offset) -> bool {
             && aborted.first_offset >= Offset::ZERO
             && aborted.first_offset < entry.last_offset
             && entry.last_offset >= least
-            && entry.last_stable_offset >= Offset::ZERO
-            && entry.last_stable_offset.0 <= entry.last_offset.0 + 1;
+            && entry.last_stable_offset >= Offset::ZERO;
         least = entry.last_offset;
         sound
     };

@@ -93,6 +93,11 @@ impl Log {
         copy.advance_log_start(self.log_start);
         copy.set_cleaned_to(self.cleaned_to());
         copy.set_config(self.config.clone());
+        if self.has_remote_part() {
+            copy.log_start = self.log_start;
+        }
+        copy.is_start_guessed = self.is_start_guessed;
+        copy.tiered_end = self.tiered_end;
         copy.assert_order();
         tracing::info!(
             partition = %self.topic_partition,

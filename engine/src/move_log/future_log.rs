@@ -4,7 +4,7 @@
 //!
 //! Blocking: for start-up and threads that may wait. Batches are copied unchanged, with offsets,
 //! leader epochs and producer ids. Invariant: a copy contains a contiguous part of its log,
-//! starting at the log start offset of some earlier time.
+//! starting at the local start of some earlier time.
 
 use crate::append::flush::LogFlushScope;
 use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
@@ -305,7 +305,7 @@ impl Log {
         end: Offset,
         now: TimestampMs,
     ) -> Result<(), FutureLogCopyError> {
-        if self.first_segment_offset() == self.log_end {
+        if self.first_segment_offset() == self.log_end && !self.has_remote_part() {
             self.restart_copy_at(end, now)?;
         } else if let Some(write) = self.start_roll_to(end, now) {
             let mut done = Vec::new();

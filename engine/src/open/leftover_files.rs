@@ -12,13 +12,17 @@ use crate::disk::atomic_file::sync_directory;
 use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
 use crate::segment::file_name::SegmentFileStage::{Cleaned, Swap};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
+use crate::tiered::restart;
 use protocol::ids::{Offset, Position};
 use std::io;
 use std::path::Path;
 
 /// Cleans up a directory and returns the remaining segment files.
 pub(crate) fn clean_up(directory: &Path) -> io::Result<Vec<SegmentFileName>> {
-    let files = list(directory)?;
+    let mut files = list(directory)?;
+    if restart::complete(directory, &files)? {
+        files = list(directory)?;
+    }
     let staged = |stage| files.iter().copied().filter(move |f| f.stage == stage);
     let cleaned_from = staged(Cleaned).map(|f| f.base_offset).min();
     let (incomplete, swaps): (Vec<_>, Vec<_>) =

@@ -32,7 +32,7 @@ use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex, TxnInde
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
 use crate::segment::last_batch::{first_timestamp, last_batch};
 use crate::segment::removal::DelayedFileRemoval;
-use crate::segment::sealed::{SealedSegment, SegmentFileSizes};
+use crate::segment::sealed::{SealedSegment, SegmentFileSizes, modified_of};
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
 use std::collections::BTreeMap;
@@ -66,6 +66,7 @@ pub(crate) struct SegmentFileSizesFoundAtLoad {
     pub(crate) offset_index: Option<u64>,
     pub(crate) time_index: Option<u64>,
     pub(crate) txn_index: u64,
+    modified: Option<TimestampMs>,
 }
 
 /// A log that is being opened.
@@ -118,6 +119,10 @@ impl Log {
         // Records of formats 0 and 1 have no epochs. Without a valid file each start would read them all.
         let is_rebuilt = stored.is_none() && log.log_start < log.log_end;
         log.epochs_dirty = is_rebuilt || log.epochs.entries() != entries;
+        if log.config.tiering.is_some() {
+            log.complete_local_epochs(&entries)
+                .map_err(LogOpenError::at(&epochs_path))?;
+        }
         Ok(log)
     }
 }
@@ -156,7 +161,9 @@ impl LogLoader {
             let bytes = found.len();
             let segment = self.segments.entry(base_offset).or_default();
             match kind {
-                SegmentFileKind::Log => segment.log = Some(bytes),
+                SegmentFileKind::Log => {
+                    (segment.log, segment.modified) = (Some(bytes), modified_of(&found).ok())
+                }
                 OffsetIndex => segment.offset_index = Some(bytes),
                 TimeIndex => segment.time_index = Some(bytes),
                 TxnIndex => segment.txn_index = bytes,
@@ -176,7 +183,12 @@ impl LogLoader {
     fn finish(mut self) -> Result<Log, LogOpenError> {
         let (mut active, log_end) = self.open_end()?;
         let first_base = *self.segments.keys().next().expect("the log has a segment");
-        let log_start = self.from.log_start.max(first_base);
+        let local_start = self.from.log_start.max(first_base);
+        let log_start = match self.from.config.tiering {
+            // Without a checkpoint it is too low, until `confirm_start`.
+            Some(_) => self.from.log_start.max(Offset::ZERO),
+            None => local_start,
+        };
         self.epochs.truncate_from_end(log_end);
         self.epochs.truncate_from_start(log_start);
         let in_directory = LogOpenError::at(&self.directory);
@@ -210,7 +222,9 @@ impl LogLoader {
             },
             log_start,
             log_end,
-            recovery_point: recovery_point.max(log_start),
+            recovery_point: recovery_point.max(local_start),
+            tiered_end: None,
+            is_start_guessed: false,
             epochs: self.epochs,
             epochs_dirty: false,
             has_trimmed_epochs: false,
@@ -340,7 +354,7 @@ impl LogLoader {
             };
             let interval = self.from.config.index_interval_bytes;
             let segment = SealedSegment::new(self.directory.clone(), *base, lengths, interval);
-            Ok(Arc::new(segment))
+            Ok(Arc::new(segment.with_closed_at(on_disk.modified)))
         });
         sealed.collect()
     }

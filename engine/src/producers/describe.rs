@@ -1,6 +1,7 @@
 //! The producer states that tools can list (KIP-664).
 
 use crate::log::Log;
+use crate::producers::entry::ProducerStateEntry;
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 
 /// A producer with state in the log.
@@ -28,13 +29,21 @@ impl Log {
 
     /// The producers with state in the log, in arbitrary order.
     pub fn active_producers(&self) -> impl ExactSizeIterator<Item = ActiveProducer> {
-        self.producers.iter().map(|(id, entry)| ActiveProducer {
+        self.producers
+            .iter()
+            .map(|(id, entry)| ActiveProducer::of(id, entry))
+    }
+}
+
+impl ActiveProducer {
+    pub(crate) fn of(id: ProducerId, entry: &ProducerStateEntry) -> Self {
+        Self {
             id,
             epoch: entry.epoch,
             last_sequence: entry.last_sequence(),
             last_timestamp: entry.last_timestamp,
             coordinator_epoch: entry.coordinator_epoch,
             transaction_start: entry.transaction_start,
-        })
+        }
     }
 }

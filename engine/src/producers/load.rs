@@ -8,6 +8,7 @@ use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::transactions;
 use crate::log::ProducerSnapshotFileOffsets;
+use crate::open::leftover_files;
 use crate::producers::entry::{
     DataBatchForProducerState, ProducerEpochSequenceCheckMode, TxnMarkerForProducerState,
 };
@@ -15,13 +16,13 @@ use crate::producers::snapshot;
 use crate::producers::table::ProducerStateTable;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use crate::segment::file_name;
-use crate::segment::file_name::SegmentFileKind;
 use crate::segment::file_name::SegmentFileKind::Snapshot;
+use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
 use protocol::batch::control::{EndTransactionMarker, TransactionResult};
 use protocol::batch::{BatchHeader, BatchView};
 use protocol::ids::{Offset, Position};
-use std::fs::File;
 use std::io;
+use std::os::fd::AsFd;
 use std::path::Path;
 
 /// The part of the log to replay, and options.
@@ -54,6 +55,14 @@ impl ProducerSnapshotFileOffsets {
         let is_kept = |at: Offset| at >= newest_base && Some(at) == newest_stray;
         snapshots.remove_where(directory, |at| is_stray(&at) && !is_kept(at))?;
         Ok(snapshots)
+    }
+
+    /// Also registers the snapshots that `tiered/snapshots` has rebuilt.
+    pub(crate) fn list_again(&mut self, directory: &Path) -> io::Result<()> {
+        let files = leftover_files::list(directory)?.into_iter();
+        let found = files.filter(|it| it.kind == Snapshot && it.stage == SegmentFileStage::Current);
+        self.offsets.extend(found.map(|it| it.base_offset));
+        Ok(())
     }
 
     /// Removes the snapshots for which `unwanted` returns true.
@@ -132,9 +141,7 @@ impl ProducerStateRebuildParams<'_> {
             let path = file_name::path(self.directory, newest, Snapshot);
             match snapshot::decode(&disk::read(&path)?) {
                 Ok(entries) => {
-                    for (producer, entry) in entries {
-                        producers.load(producer, entry);
-                    }
+                    *producers = ProducerStateTable::of(entries);
                     return Ok(newest);
                 }
                 Err(why) => {
@@ -146,12 +153,13 @@ impl ProducerStateRebuildParams<'_> {
         Ok(self.replay_start())
     }
 
-    /// The base of the segment in which the log starts. Deleted batches count too: without them a producer whose
+    /// The base of the segment in which the local log starts. Deleted batches count too: without them a producer whose
     /// marker follows would be known without a sequence number, and its next batch would be rejected.
     fn replay_start(&self) -> Offset {
         let bases = self.segments.iter().map(|(base, _)| *base);
         let before = bases.take_while(|base| *base <= self.log_start);
-        before.last().unwrap_or(self.log_start)
+        let local = self.segments.first().map(|(base, _)| *base);
+        before.last().or(local).unwrap_or(self.log_start)
     }
 
     fn replay_from(
@@ -200,8 +208,8 @@ impl ProducerStateRebuildParams<'_> {
 }
 
 /// Replays a segment, and returns the entries for its index of aborted transactions.
-fn replay_segment(
-    file: &File,
+pub(crate) fn replay_segment(
+    file: &impl AsFd,
     end: Position,
     from: Offset,
     producers: &mut ProducerStateTable,
@@ -242,7 +250,7 @@ pub(crate) fn replay_data(header: &BatchHeader, producers: &mut ProducerStateTab
 }
 
 fn replay_marker(
-    file: &File,
+    file: &impl AsFd,
     batch: &BatchLocation,
     producers: &mut ProducerStateTable,
 ) -> io::Result<()> {

@@ -56,6 +56,15 @@ pub(crate) struct ProducerStateTable {
 }
 
 impl ProducerStateTable {
+    /// The producers of a snapshot.
+    pub(crate) fn of(entries: Vec<(ProducerId, ProducerStateEntry)>) -> Self {
+        let mut table = Self::default();
+        for (producer, entry) in entries {
+            table.load(producer, entry);
+        }
+        table
+    }
+
     /// Adds a producer from a snapshot.
     pub(crate) fn load(&mut self, producer: ProducerId, entry: ProducerStateEntry) {
         if let Some(start) = entry.transaction_start {

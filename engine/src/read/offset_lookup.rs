@@ -35,12 +35,14 @@ const EARLIER_MS: [i64; 5] = [60_000, 4_000, 250, 30, 8];
 pub enum ListOffsetsQuery {
     /// The first in the log (-2).
     Earliest,
-    /// The first on local disk (-4); equals `Earliest`, as there is no tiered storage.
+    /// The first on local disk (-4).
     EarliestLocal,
     /// The end of the log (-1). The caller limits it to what the consumer may read.
     Latest,
-    /// The end of the tiered storage (-5), which is always empty.
+    /// The last one in the remote store (-5); -1 if none is known.
     LatestTiered,
+    /// The first one that is not in the remote store (-6); -1 if that is unknown, or the log is not tiered.
+    EarliestPendingUpload,
     /// The record with the largest timestamp (-3).
     MaxTimestamp,
     /// The first record with this timestamp or a later one.
@@ -99,7 +101,7 @@ struct ActiveIndexView {
 }
 
 impl Log {
-    /// Looks up an offset.
+    /// Looks up an offset. Searches by time cover the local segments.
     pub fn offset_for_timestamp(&self, query: ListOffsetsQuery) -> ReadyOrPendingOffsetLookup {
         let found = |offset, leader_epoch: Option<LeaderEpoch>| {
             ReadyOrPendingOffsetLookup::Ready(Some(TimestampAndOffset {
@@ -108,12 +110,20 @@ impl Log {
                 leader_epoch: leader_epoch.unwrap_or(LeaderEpoch::NONE),
             }))
         };
+        let at = |offset| found(offset, self.epochs.epoch_of(offset));
         let target = match query {
-            ListOffsetsQuery::Earliest | ListOffsetsQuery::EarliestLocal => {
-                return found(self.log_start, self.epochs.epoch_of(self.log_start));
-            }
+            ListOffsetsQuery::Earliest => return at(self.log_start),
+            ListOffsetsQuery::EarliestLocal => return at(self.local_start_offset()),
             ListOffsetsQuery::Latest => return found(self.log_end, self.epochs.latest()),
-            ListOffsetsQuery::LatestTiered => return found(Offset(-1), None),
+            ListOffsetsQuery::LatestTiered => {
+                let end = self.tiered_end.filter(|end| *end > self.log_start);
+                return at(end.unwrap_or(Offset::ZERO) - 1);
+            }
+            ListOffsetsQuery::EarliestPendingUpload => {
+                let is_all_local = self.config.tiering.is_some() && !self.has_remote_part();
+                let end = self.tiered_end.or(is_all_local.then_some(self.log_start));
+                return at(end.map_or(Offset(-1), |end| end.max(self.log_start)));
+            }
             ListOffsetsQuery::MaxTimestamp => None,
             ListOffsetsQuery::At(target) => Some(target),
         };
@@ -386,11 +396,20 @@ fn record_since(
 ) -> io::Result<Option<(TimestampMs, Offset)>> {
     let mut bytes = vec![0; batch.bytes as usize];
     disk::read_exact_at(file, &mut bytes, u64::from(batch.position.0))?;
+    first_in_batch(&bytes, batch, log_start, target).map_err(|why| disk::invalid(file, why))
+}
+
+/// The first record of a batch at or after both `log_start` and `target`, or why the batch is invalid.
+pub(crate) fn first_in_batch(
+    bytes: &[u8],
+    batch: &BatchLocation,
+    log_start: Offset,
+    target: TimestampMs,
+) -> Result<Option<(TimestampMs, Offset)>, String> {
     if batch.header.is_none() {
-        return message_since(&bytes, log_start, target)
-            .map_err(|error| disk::invalid(file, error));
+        return message_since(bytes, log_start, target).map_err(|error| error.to_string());
     }
-    let view = BatchView::first_of(&bytes).map_err(|error| disk::invalid(file, error))?;
+    let view = BatchView::first_of(bytes).map_err(|error| error.to_string())?;
     match record_rules::first_since(&view, log_start, target) {
         Ok(found) => Ok(found),
         Err(_) if batch.max_timestamp < target => Ok(None),
@@ -399,7 +418,7 @@ fn record_since(
             batch.max_timestamp,
             view.header.base_offset.max(log_start),
         ))),
-        Err(error) => Err(disk::invalid(file, error)),
+        Err(error) => Err(error.to_string()),
     }
 }
 

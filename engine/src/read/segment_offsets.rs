@@ -50,8 +50,11 @@ impl SegmentListView {
         count_max: usize,
     ) -> io::Result<Vec<Offset>> {
         let bases = self.sealed.iter().map(|segment| segment.base_offset);
-        let end = (!self.active_is_empty).then_some(self.log_end);
-        let all: Vec<Offset> = bases.chain([self.active_base]).chain(end).collect();
+        let is_all_remote = self.sealed.is_empty() && self.log_start < self.active_base;
+        let end = (!self.active_is_empty || is_all_remote).then_some(self.log_end);
+        let mut all: Vec<Offset> = bases.chain([self.active_base]).chain(end).collect();
+        // The remote part of a tiered log counts as a part of its first segment.
+        all[0] = all[0].min(self.log_start);
         let mut count = match query {
             ListOffsetsQuery::Earliest => 1,
             _ => all.len(),

@@ -10,8 +10,7 @@ use crate::producers::snapshot;
 use crate::segment::file_name::{self, SegmentFileKind};
 use crate::verify::Partition;
 use crate::verify::compare::Cursor;
-use crate::verify::transactions::{Interrupted, Part, Transactions};
-use protocol::batch::BatchHeader;
+use crate::verify::transactions::{Interrupted, LastBatch, Part, Transactions};
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{Offset, ProducerId};
 use std::collections::{HashMap, HashSet};
@@ -42,7 +41,7 @@ pub struct Decision {
     pub offsets: Range<Offset>,
     /// How they end.
     pub outcome: Outcome,
-    pub(super) last: BatchHeader,
+    pub(super) last: LastBatch,
     /// The offset of the new marker.
     pub(super) marker: Option<Offset>,
     /// The marker must be before this offset.
@@ -116,8 +115,8 @@ impl Evidence<'_> {
                     }
                     None if result == following && outcome < Outcome::Unknown => {}
                     _ => decisions.push(Decision {
-                        producer: part.last.producer_id,
-                        offsets: part.first..part.last.next_offset(),
+                        producer: part.last.producer,
+                        offsets: part.first..part.last.end,
                         outcome,
                         last: part.last,
                         marker: None,
@@ -135,7 +134,7 @@ impl Evidence<'_> {
 
     /// `None` if its marker is known not to be lost.
     fn outcome(&self, part: &Part, transaction: &Interrupted, end: Offset) -> Option<Outcome> {
-        let (producer, (snapshot_at, open)) = (part.last.producer_id, &self.snapshot);
+        let (producer, (snapshot_at, open)) = (part.last.producer, &self.snapshot);
         let is_open_at_snapshot =
             *snapshot_at > part.first && open.get(&producer).is_some_and(|it| *it <= part.first);
         let mut lost = self

@@ -60,8 +60,8 @@ pub(super) fn run(plan: &Plan, staging: &mut Staging, progress: Progress<'_>) ->
             .iter()
             .filter(|it| it.outcome == Outcome::Removed)
             .collect(),
-        producers: ProducerStateTable::default(),
-        epochs: LeaderEpochCache::default(),
+        producers: plan.partition.remote_producers()?,
+        epochs: plan.partition.remote_epochs()?,
         end: Offset::ZERO,
         output: Output::new(Offset::ZERO, None),
     };
@@ -180,8 +180,8 @@ impl Rewrite<'_> {
                     (
                         marker.batch(
                             decision.producer,
-                            decision.last.producer_epoch,
-                            decision.last.max_timestamp,
+                            decision.last.epoch,
+                            decision.last.timestamp,
                         ),
                         Some(marker),
                     )

@@ -13,7 +13,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU8, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
 
 const IN_USE: u8 = 0;
 const RENAMING: u8 = 1;
@@ -27,12 +27,33 @@ pub(crate) struct SegmentRenameTracker {
     number: AtomicU32,
     /// Files must not be replaced any more.
     fixed: Mutex<bool>,
+    is_discarded: AtomicBool,
 }
 
 impl SegmentRenameTracker {
     /// Whether the segment is part of the log.
     pub(crate) fn is_in_use(&self) -> bool {
         self.state.load(Ordering::Acquire) == IN_USE
+    }
+
+    /// Fails if the segment was deleted, moved or discarded.
+    pub(crate) fn require_in_log(&self) -> io::Result<()> {
+        match self.is_in_use() && !self.is_discarded() {
+            true => Ok(()),
+            false => Err(io::Error::other(
+                "the segment was deleted, moved or truncated meanwhile",
+            )),
+        }
+    }
+
+    /// Marks that other records may take the offsets and the file names of the segment.
+    pub(crate) fn discard(&self) {
+        self.is_discarded.store(true, Ordering::SeqCst);
+        self.forbid_replacement();
+    }
+
+    pub(crate) fn is_discarded(&self) -> bool {
+        self.is_discarded.load(Ordering::SeqCst)
     }
 
     /// Calls `replace` to replace one of the segment's files, unless that is no longer allowed.

@@ -139,7 +139,12 @@ fn remove_partition(directory: &Path) -> io::Result<()> {
 /// Whether a file in a partition's directory belongs to the log, including temporary files.
 fn is_of_log(name: &str) -> bool {
     let name = name.strip_suffix(atomic_file::BESIDE).unwrap_or(name);
-    [partition_files::EPOCHS, partition_files::METADATA].contains(&name)
+    [
+        partition_files::EPOCHS,
+        partition_files::NEXT_EPOCHS,
+        partition_files::METADATA,
+    ]
+    .contains(&name)
         || SegmentFileName::parse(name).is_some()
 }
 
@@ -152,6 +157,31 @@ pub(crate) fn mark_sealed_deleted(
     let number = free_number(directory, segment.base_offset, &SEGMENT_FILES)?;
     segment.file_state.begin_rename(number);
     let renamed = rename_all(directory, segment.base_offset, &SEGMENT_FILES, number)?;
+    segment.file_state.finish_rename();
+    Ok(renamed)
+}
+
+/// Like [`mark_sealed_deleted`], for a tiered segment, which is read again if a power loss restores it. It must then
+/// have its index of aborted transactions, and the segments after it.
+pub(crate) fn mark_tiered_deleted(
+    directory: &Path,
+    segment: &SealedSegment,
+) -> io::Result<Vec<PathBuf>> {
+    let number = free_number(directory, segment.base_offset, &SEGMENT_FILES)?;
+    segment.file_state.begin_rename(number);
+    let mut renamed = rename_all(
+        directory,
+        segment.base_offset,
+        &[SegmentFileKind::Log],
+        number,
+    )?;
+    atomic_file::sync_directory(directory)?;
+    renamed.extend(rename_all(
+        directory,
+        segment.base_offset,
+        &SEGMENT_FILES,
+        number,
+    )?);
     segment.file_state.finish_rename();
     Ok(renamed)
 }

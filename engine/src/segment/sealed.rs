@@ -34,6 +34,8 @@ pub(crate) struct SealedSegment {
     pub(crate) end: Position,
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
+    /// When it was closed, or last written by an earlier process. Unknown after a compaction.
+    pub(crate) closed_at: Option<TimestampMs>,
     pub(crate) file_state: SegmentRenameTracker,
     directory: Arc<Path>,
     /// The new path of its directory once the log has moved to another log directory.
@@ -75,6 +77,7 @@ impl SealedSegment {
             base_offset,
             end: lengths.log,
             txn_index_bytes: lengths.txn_index,
+            closed_at: None,
             file_state: SegmentRenameTracker::default(),
             directory,
             renamed_directory: Mutex::new(None),
@@ -108,6 +111,10 @@ impl SealedSegment {
         }
     }
 
+    pub(crate) fn with_closed_at(self, closed_at: Option<TimestampMs>) -> Self {
+        Self { closed_at, ..self }
+    }
+
     /// The same segment, in a renamed directory. It must not have concurrent readers.
     pub(crate) fn moved_to(&self, directory: &Arc<Path>) -> Self {
         let lengths = SegmentFileSizes {
@@ -117,7 +124,8 @@ impl SealedSegment {
             txn_index: self.txn_index_bytes,
         };
         let interval = self.index_interval_bytes;
-        let moved = Self::new(directory.clone(), self.base_offset, lengths, interval);
+        let moved = Self::new(directory.clone(), self.base_offset, lengths, interval)
+            .with_closed_at(self.closed_at);
         moved.durable.store(self.is_durable(), Ordering::Relaxed);
         let place = self.unflushed.lock().expect("lock poisoned").take();
         match self.slot().take().zip(place) {
@@ -428,7 +436,11 @@ impl SealedSegment {
 
 /// The modification time of a file.
 pub(crate) fn modified(path: &Path) -> io::Result<TimestampMs> {
-    let modified = disk::metadata(path)?.modified()?;
+    modified_of(&disk::metadata(path)?)
+}
+
+pub(crate) fn modified_of(file: &std::fs::Metadata) -> io::Result<TimestampMs> {
+    let modified = file.modified()?;
     let since = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
     let ms = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
     Ok(TimestampMs(ms))

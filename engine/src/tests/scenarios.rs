@@ -138,6 +138,17 @@ pub(super) const ALL: &[Scenario] = &[
         },
     },
     Scenario {
+        name: "tiered",
+        before: |world| {
+            super::tiered::faults::prepare(world.root.path());
+            Ok(())
+        },
+        steps: |world| {
+            super::tiered::faults::use_all_calls(world.root.path())
+                .or_else(|error| world.record_error(&error))
+        },
+    },
+    Scenario {
         name: "restored stray",
         before: filled,
         steps: super::kraft_directory::restore_a_stray,

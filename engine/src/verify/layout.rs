@@ -204,7 +204,15 @@ impl Partition {
         }
     }
 
-    /// The first offset that a reader can get.
+    /// Whether the log starts before its first segment, as a tiered one does.
+    pub(super) fn has_remote_part(&self) -> bool {
+        self.only.is_none()
+            && self
+                .entry(&self.log_dir.log_starts)
+                .is_some_and(|it| it < self.start())
+    }
+
+    /// The first offset that a reader can get from these files.
     pub(crate) fn start(&self) -> Offset {
         let base = self.segments.first().map(|it| it.base);
         self.entry(&self.log_dir.log_starts)

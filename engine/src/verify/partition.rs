@@ -118,7 +118,7 @@ impl<'a> Check<'a> {
             partition,
             report: Report::default(),
             runs: Runs::default(),
-            transactions: Transactions::new(partition.start()),
+            transactions: Transactions::new(partition)?,
             gaps: Vec::new(),
             shows_compaction: false,
             compacted_gap: None,

@@ -2,13 +2,13 @@
 //!
 //! For a repair it keeps those transactions whose marker may have been among lost offsets.
 
-use super::{Batch, Segment};
+use super::{Batch, Partition, Segment};
 use crate::disk::atomic_file;
 use crate::index::transactions::{ENTRY_BYTES, TxnIndexEntry};
 use crate::segment::file_name::SegmentFileKind::TxnIndex;
 use protocol::batch::BatchHeader;
 use protocol::batch::control::TransactionResult;
-use protocol::ids::{Offset, ProducerId};
+use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::ops::Range;
@@ -17,7 +17,16 @@ use std::ops::Range;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Part {
     pub(crate) first: Offset,
-    pub(crate) last: BatchHeader,
+    pub(crate) last: LastBatch,
+}
+
+/// What a marker after a [`Part`] depends on.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LastBatch {
+    pub(crate) producer: ProducerId,
+    pub(crate) epoch: ProducerEpoch,
+    pub(crate) timestamp: TimestampMs,
+    pub(crate) end: Offset,
 }
 
 /// A producer's batches up to its next intact marker, with lost offsets among or after them.
@@ -51,11 +60,29 @@ pub(crate) struct Transactions {
 }
 
 impl Transactions {
-    pub(crate) fn new(start: Offset) -> Self {
-        Self {
+    /// Begins with the transactions that are open at the partition's local start.
+    pub(crate) fn new(partition: &Partition) -> io::Result<Self> {
+        let (start, producers) = (partition.start(), partition.remote_producers()?);
+        let open = producers.iter().filter_map(|(producer, entry)| {
+            let last = LastBatch {
+                producer,
+                epoch: entry.epoch,
+                timestamp: entry.last_timestamp,
+                end: start,
+            };
+            Some((
+                producer,
+                vec![Part {
+                    first: entry.transaction_start?,
+                    last,
+                }],
+            ))
+        });
+        Ok(Self {
             start,
+            open: open.collect(),
             ..Self::default()
-        }
+        })
     }
 
     pub(crate) fn begin_segment(&mut self, segment: &Segment) -> io::Result<()> {
@@ -97,13 +124,19 @@ impl Transactions {
         {
             self.ahead.remove(&header.base_offset);
             let parts = self.open.entry(header.producer_id).or_default();
+            let last = LastBatch {
+                producer: header.producer_id,
+                epoch: header.producer_epoch,
+                timestamp: header.max_timestamp,
+                end: header.next_offset(),
+            };
             match parts.last_mut() {
                 Some(part) if self.lost.last().is_none_or(|it| it.start < part.first) => {
-                    part.last = *header
+                    part.last = last
                 }
                 _ => parts.push(Part {
                     first: header.base_offset,
-                    last: *header,
+                    last,
                 }),
             }
         }
@@ -232,7 +265,7 @@ impl Transactions {
                     && self
                         .lost
                         .iter()
-                        .any(|it| (before.last.next_offset()..first).contains(&it.start))
+                        .any(|it| (before.last.end..first).contains(&it.start))
             });
         (earliest..entry.last_offset).contains(&first) && covers
     }

@@ -128,6 +128,7 @@ impl Broker {
                 self.log.begin_at(start);
                 follower.on_truncated(self.log.range());
             }
+            AfterFetch::SkipTiered => unreachable!("these logs are not tiered"),
             AfterFetch::AwaitEpoch => process.awaits_epoch = true,
             AfterFetch::RequestRange | AfterFetch::Fetch | AfterFetch::Pause => {}
         }

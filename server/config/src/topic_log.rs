@@ -2,9 +2,12 @@
 //! settings.
 
 use controller::config_source::{BrokerConfigSources, ConfigSource};
-use controller::image::ConfigOverrides;
+use controller::image::{ConfigOverrides, MetadataImage};
+use controller::tiered;
 use controller::topic_config::topic_key;
-use engine::config::{CleanupPolicy, LogConfig, MessageTimestampType, TopicCompressionConfig};
+use engine::config::{
+    CleanupPolicy, LogConfig, MessageTimestampType, Tiering, TopicCompressionConfig,
+};
 use protocol::compression::{CodecAndLevel, Compression};
 use protocol::config_key::ConfigValue;
 
@@ -89,6 +92,23 @@ impl TopicConfigResolver<'_> {
         }
     }
 
+    fn tiering(&self) -> Tiering {
+        let limit = |local, total| match self.whole(local) {
+            tiered::AS_TOTAL => self.whole(total),
+            limit => limit,
+        };
+        Tiering {
+            local_retention_ms_max: Some(limit("local.retention.ms", "retention.ms"))
+                .filter(|ms| *ms >= 0),
+            local_retention_bytes_max: u64::try_from(limit(
+                "local.retention.bytes",
+                "retention.bytes",
+            ))
+            .ok(),
+            is_copy_disabled: self.flag("remote.log.copy.disable"),
+        }
+    }
+
     /// A limit for one direction, or the older limit for both if it is not set.
     fn timestamp_limit(&self, name: &str) -> i64 {
         let older = self.whole("message.timestamp.difference.max.ms");
@@ -101,7 +121,22 @@ impl TopicConfigResolver<'_> {
     }
 }
 
-/// Returns the effective settings of a topic with these overrides.
+impl TopicSettings {
+    /// The settings of a topic in an image.
+    pub fn of(broker: &BrokerConfigDescriber<'_>, image: &MetadataImage, topic: &str) -> Self {
+        let overrides = &image.topic_overrides(topic);
+        let mut settings = topic_settings(broker, overrides);
+        if tiered::is_tiered(image, topic) {
+            let sources = &broker.sources();
+            settings.log.tiering = Some(TopicConfigResolver { sources, overrides }.tiering());
+            // A later change of the broker's `log.cleanup.policy` must not cost the remote records.
+            settings.log.cleanup.compact = false;
+        }
+        settings
+    }
+}
+
+/// Returns the effective settings of a topic with these overrides, except for tiering.
 pub fn topic_settings(
     broker: &BrokerConfigDescriber<'_>,
     overrides: &ConfigOverrides,
@@ -172,7 +207,6 @@ pub fn topic_settings(
 mod tests {
     use super::*;
     use crate::ServerConfig;
-    use controller::MetadataImage;
 
     #[test]
     fn negative_retention_means_no_limit() {

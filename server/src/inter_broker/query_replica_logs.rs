@@ -1,13 +1,15 @@
 //! Asks another broker how far its replicas are committed beyond the end of this broker's logs.
 //!
 //! Followers respond to a consumer's fetch also while the partition has no leader (KIP-392). A response that is out
-//! of range has no offsets, so the log starts are requested with it.
+//! of range has no offsets, so the log starts are requested with it. Of tiered logs the local starts are, which also
+//! decide while the store cannot be read.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use controller::image::{AdvertisedEndpoint, MetadataImage};
+use controller::tiered::is_tiered;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
@@ -15,7 +17,7 @@ use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, Fet
 use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use replication::missing_committed::ComparedReplicaLog;
+use replication::missing_committed::{ComparedReplicaLog, missing_up_to};
 
 use super::broker_connection::{BrokerConnection, BrokerConnectionError, error_of};
 use crate::node::replica_comparisons::PendingReplicaComparison;
@@ -24,11 +26,12 @@ use crate::shard::Shard;
 
 /// The first version with the ids of topics, which an earlier topic of the same name does not match.
 const FETCH_VERSION: i16 = 13;
-/// The first version with leader epochs.
-const LIST_OFFSETS_VERSION: i16 = 4;
+/// The timestamp of the log start, and the first version of ListOffsets with leader epochs.
+const EARLIEST: (i64, i16) = (-2, 4);
+/// The timestamp of the local start, and the first version that has it.
+const EARLIEST_LOCAL: (i64, i16) = (-4, 8);
 /// The replica id for which followers respond to ListOffsets.
 const DEBUGGING_REPLICA: i32 = -2;
-const EARLIEST_TIMESTAMP: i64 = -2;
 
 pub type ComparedReplicaLogs = HashMap<TopicIdPartition, Result<ComparedReplicaLog, ErrorCode>>;
 
@@ -52,15 +55,31 @@ pub async fn query(
     let fetched = connection.send_request(ApiKey::Fetch, FETCH_VERSION, |encoder, version| {
         fetch_request(&topics).encode(encoder, version)
     })?;
-    let listed = connection.send_request(
-        ApiKey::ListOffsets,
-        LIST_OFFSETS_VERSION,
-        |encoder, version| log_start_request(&image, &topics).encode(encoder, version),
-    )?;
+    let has_tiered = topics
+        .keys()
+        .filter_map(|id| image.topic_by_id(*id))
+        .any(|it| is_tiered(&image, &it.name));
+    let (timestamp, version) = if has_tiered { EARLIEST_LOCAL } else { EARLIEST };
+    let listed = connection.send_request(ApiKey::ListOffsets, version, |encoder, version| {
+        log_start_request(&image, &topics, timestamp).encode(encoder, version)
+    })?;
     let fetched = fetched.response(timeout).await?;
     let listed = listed.response(timeout).await?;
     let starts = log_starts(&image, &listed.decode(ListOffsetsResponse::decode)?);
-    Ok(combine(&fetched.decode(FetchResponse::decode)?, &starts))
+    let mut logs = combine(&fetched.decode(FetchResponse::decode)?, &starts);
+    for one in comparisons.iter().filter(|_| has_tiered) {
+        if let Some(Err(
+            ErrorCode::ReplicaNotAvailable
+            | ErrorCode::KafkaStorageError
+            | ErrorCode::UnknownServerError,
+        )) = logs.get(&one.key)
+            && let Some(Ok(start)) = starts.get(&one.key)
+            && missing_up_to(one.at_start, *start).is_some()
+        {
+            logs.insert(one.key, Ok(*start));
+        }
+    }
+    Ok(logs)
 }
 
 fn fetch_request(topics: &ComparisonsByTopic<'_>) -> FetchRequest<'static> {
@@ -86,11 +105,12 @@ fn fetch_request(topics: &ComparisonsByTopic<'_>) -> FetchRequest<'static> {
 fn log_start_request<'a>(
     image: &'a MetadataImage,
     topics: &ComparisonsByTopic<'_>,
+    timestamp: i64,
 ) -> ListOffsetsRequest<'a> {
     let partition = |one: &&PendingReplicaComparison| ListOffsetsPartition {
         partition_index: one.key.partition.0,
         current_leader_epoch: LeaderEpoch::NONE.0,
-        timestamp: EARLIEST_TIMESTAMP,
+        timestamp,
         ..Default::default()
     };
     let topics = topics.iter().filter_map(|(topic_id, comparisons)| {

@@ -10,7 +10,7 @@
 //! 4. Leader: without records the fetch waits in `partition/waiting_fetches`, and is then read again.
 //! 5. Follower: `fetch_response` gets the next step from `partition/follower_next_step`.
 //!    `partition/append_as_follower` appends the batches and takes the leader's high watermark, or
-//!    `partition/truncate_log` cuts a log that diverges.
+//!    `partition/truncate_log` cuts a log that diverges. `skip_tiered` restarts one that ends below the leader's local start.
 //!
 //! Owned by one shard. Invariant: a partition is fetched from one leader at most.
 
@@ -21,6 +21,7 @@ mod fetch_response;
 mod fetch_state;
 mod follower_throttle;
 mod leader_log_range;
+mod skip_tiered;
 mod topic_id_mapping;
 
 use std::cell::RefCell;

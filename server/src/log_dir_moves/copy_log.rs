@@ -15,7 +15,7 @@ use engine::append::AppendError;
 use engine::log::Log;
 use engine::{
     FutureLogChunk, FutureLogCopyError, FutureLogSwapError, LogReadError, LogReadRange,
-    PlannedReadForFutureLogCopy, ReadyOrPendingLogRead, TopicPartition,
+    PlannedReadForFutureLogCopy, PlannedTieredStart, ReadyOrPendingLogRead, TopicPartition,
 };
 use protocol::ids::Offset;
 use ring::DiskCallKind;
@@ -241,6 +241,8 @@ enum NextFutureLogCopyStep {
     Piece(FutureLogChunk),
     /// Restart at this offset: the log now begins after the end of the copy.
     BeginAt(Offset),
+    /// Restart at the local start of a tiered log, which is after the end of the copy.
+    SkipTiered(PlannedTieredStart),
     /// Remove the records from this offset on, as a follower did with its log.
     Truncate(Offset),
 }
@@ -266,6 +268,11 @@ fn apply(
             copied => return Ok(FutureLogCopyStepOutcome::Copied(copied?)),
         },
         NextFutureLogCopyStep::BeginAt(start) => copy.restart_copy_at(start, now)?,
+        NextFutureLogCopyStep::SkipTiered(start) => {
+            for removal in copy.restart_from_tiered(start.run_blocking()?, now)? {
+                removal.run_blocking();
+            }
+        }
         NextFutureLogCopyStep::Truncate(end) => copy.truncate_copy_to(end, now)?,
         NextFutureLogCopyStep::Nothing | NextFutureLogCopyStep::Read(_) => {
             return Ok(FutureLogCopyStepOutcome::Copied(0));
@@ -291,6 +298,9 @@ fn plan(
     let bytes_max = shard.live().replication.fetch_bytes_max as u32;
     match log.read_for_copy(end, bytes_max.clamp(1, config.segment_bytes_max)) {
         Ok(read) => Ok(NextFutureLogCopyStep::Read(read)),
+        Err(LogReadError::Tiered { .. }) => {
+            Ok(NextFutureLogCopyStep::SkipTiered(log.plan_tiered_start()))
+        }
         Err(LogReadError::OffsetOutOfRange { log_start, .. }) => {
             Ok(NextFutureLogCopyStep::BeginAt(log_start))
         }

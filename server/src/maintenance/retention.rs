@@ -7,8 +7,9 @@ use std::rc::Rc;
 
 use ring::MountedFileSystem;
 
+use super::checkpoints::WriteCheckpointsShardRequest;
 use crate::partition::Partition;
-use crate::shard::Shard;
+use crate::shard::{METADATA_SHARD, Shard};
 
 /// Runs until the node stops.
 pub async fn enforce_forever(shard: Rc<Shard>) {
@@ -22,16 +23,29 @@ pub async fn enforce_forever(shard: Rc<Shard>) {
                 continue;
             }
             busy.borrow_mut().push(disk);
-            let busy = busy.clone();
+            let (shard, busy) = (shard.clone(), busy.clone());
             ring::spawn(async move {
                 for partition in partitions {
-                    partition.drop_expired().await;
+                    partition.drop_expired(checkpoint(&shard, &partition)).await;
                 }
                 busy.borrow_mut().retain(|other| *other != disk);
             });
         }
         ring::timer::sleep(shard.config.log_retention_check_interval).await;
     }
+}
+
+/// A failed write is logged and repeated. Retention goes on, since the disk may be full.
+async fn checkpoint(shard: &Rc<Shard>, partition: &Partition) {
+    let Ok(directory) = partition
+        .log()
+        .map(|log| shard.node.directories.id_of(&log))
+    else {
+        return;
+    };
+    let _ = shard
+        .send_request(METADATA_SHARD, WriteCheckpointsShardRequest { directory })
+        .await;
 }
 
 pub(super) fn by_disk(all: Vec<Rc<Partition>>) -> Vec<(MountedFileSystem, Vec<Rc<Partition>>)> {

@@ -123,7 +123,7 @@ impl PartitionMutableState {
     /// The log was truncated or replaced, or has lost old segments.
     pub(super) fn on_records_removed(&mut self, completed: &mut CompletedDelayedOperations) {
         let log = self.log.in_use();
-        let range = log.log_start_offset()..log.log_end_offset();
+        let range = log.local_start_offset()..log.log_end_offset();
         self.advance(UNKNOWN_BYTES, completed, |role| {
             role.on_records_removed(range)
         });

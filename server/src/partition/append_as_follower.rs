@@ -131,8 +131,8 @@ impl Partition {
             let Some(log) = state.log.get().filter(|_| state.role.epoch() == epoch) else {
                 return;
             };
-            let range = log.log_start_offset()..log.log_end_offset();
-            let mut log_start = range.start;
+            let range = log.local_start_offset()..log.log_end_offset();
+            let mut log_start = log.log_start_offset();
             state.advance(UNKNOWN_BYTES, completed, |role| {
                 if let ReplicaRole::Following(follower) = role {
                     follower.on_fetched(fetched.high_watermark, range);

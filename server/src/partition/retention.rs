@@ -13,8 +13,9 @@ use super::task_states::LogCleanupTaskState;
 use crate::clock;
 
 impl Partition {
-    /// Deletes the segments that are due. Errors are logged; the next check tries again.
-    pub async fn drop_expired(self: &Rc<Self>) {
+    /// Deletes the segments that are due. Errors are logged; the next check tries again. `checkpoint` makes the log
+    /// start durable, and is run only if that is needed.
+    pub async fn drop_expired(self: &Rc<Self>, checkpoint: impl Future<Output = ()>) {
         let check = {
             let mut state = self.state.borrow_mut();
             if !state.cleaner.is_idle() {
@@ -32,7 +33,7 @@ impl Partition {
         let Some((check, disk)) = check else { return };
         let check = move || check.run_blocking(clock::now_ms());
         match disk.offload(DiskCallKind::Read, check).await {
-            Ok(Some(expired)) => self.drop_segments(expired, disk).await,
+            Ok(Some(expired)) => self.drop_segments(expired, disk, checkpoint).await,
             Ok(None) => {}
             Err(error) => self.warn("check", &error),
         }
@@ -44,6 +45,7 @@ impl Partition {
         self: &Rc<Self>,
         expired: engine::ExpiredSegmentRange,
         disk: MountedFileSystem,
+        checkpoint: impl Future<Output = ()>,
     ) {
         if expired.takes_active() {
             self.roll().await;
@@ -55,6 +57,12 @@ impl Partition {
             retired
         });
         let Some(retired) = retired else { return };
+        // With an earlier log start, a tiered log would look for these records in the store after a crash.
+        if self.log().is_ok_and(|log| {
+            log.config().tiering.is_some() && log.tiered_end() < Some(log.first_segment_offset())
+        }) {
+            checkpoint.await;
+        }
         let rename = move || retired.run_blocking();
         match disk.offload(DiskCallKind::Change, rename).await {
             Ok(removal) => ring::spawn(removal.run()),

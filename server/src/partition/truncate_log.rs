@@ -6,6 +6,7 @@
 use std::ops::Range;
 use std::rc::Rc;
 
+use engine::DelayedFileRemoval;
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
@@ -36,7 +37,7 @@ impl Partition {
             return Ok(());
         };
         let sent_below = self.state.borrow().log.sent_below();
-        let committed = log.log_start_offset()..self.high_watermark();
+        let committed = log.local_start_offset()..self.high_watermark();
         let now = clock::now_ms();
         let disk = log.disk();
         let high_watermark = (committed.end).max(self.state.borrow().possibly_committed_below);
@@ -53,11 +54,7 @@ impl Partition {
             });
             (log, removed)
         };
-        let watched = self.watch_write(disk);
-        // Retention may still be renaming files of this log.
-        disk.offload(ring::DiskCallKind::Change, || ()).await;
-        let (log, removed) = disk.offload(ring::DiskCallKind::Truncation, truncate).await;
-        drop(watched);
+        let (log, removed) = self.run_truncation(disk, truncate).await;
         self.log_loss(committed, log.log_end_offset());
         let sent_below = match truncation {
             TruncationTarget::To(end) => sent_below.min(end),
@@ -72,6 +69,24 @@ impl Partition {
             state.fetches.wake_all();
         });
         drop(held);
+        self.remove_truncated(removed)
+    }
+
+    pub(super) async fn run_truncation<T: Send + 'static>(
+        self: &Rc<Self>,
+        disk: ring::MountedFileSystem,
+        truncate: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let _watched = self.watch_write(disk);
+        // Retention may still be renaming files of this log.
+        disk.offload(ring::DiskCallKind::Change, || ()).await;
+        disk.offload(ring::DiskCallKind::Truncation, truncate).await
+    }
+
+    pub(super) fn remove_truncated(
+        &self,
+        removed: std::io::Result<Vec<DelayedFileRemoval>>,
+    ) -> Result<(), ErrorCode> {
         let removals = removed.map_err(|error| {
             let partition = self.name();
             tracing::error!(%partition, %error, "could not truncate the log of a partition");
@@ -127,7 +142,7 @@ impl Partition {
 
 /// Copies the records from `end` on if some of them are committed, since this may be their last replica. Blocking.
 fn keep_committed(log: &Log, end: Offset, high_watermark: Offset) {
-    let (partition, end) = (log.topic_partition(), end.max(log.log_start_offset()));
+    let (partition, end) = (log.topic_partition(), end.max(log.local_start_offset()));
     if end >= high_watermark {
         return;
     }
@@ -146,7 +161,7 @@ fn keep_committed(log: &Log, end: Offset, high_watermark: Offset) {
 }
 
 impl PartitionMutableState {
-    fn lend_log(&mut self, epoch: LeaderEpoch) -> Option<Log> {
+    pub(super) fn lend_log(&mut self, epoch: LeaderEpoch) -> Option<Log> {
         if !matches!(self.role, ReplicaRole::Following(_)) || self.role.epoch() != epoch {
             return None;
         }

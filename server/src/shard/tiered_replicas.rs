@@ -1,4 +1,5 @@
-//! Keeps the replicas of tiered topics offline on a running broker, which goes on serving its other topics.
+//! Keeps the replicas of tiered topics offline on a running broker without tiered storage, which goes on serving its
+//! other topics. It could neither read their remote records, nor delete local ones.
 //!
 //! A new replica gets no log. An existing log stays open without a role or retention, so that it keeps its
 //! checkpoints and can be deleted. The controller is notified as of any offline replica.
@@ -14,6 +15,12 @@ use crate::logging::repeated;
 use crate::node::metadata_mode::unassigned_partition;
 use crate::partition::{OpenPartitionArgs, TopicIdPartition};
 
+/// What an operator can do about replicas of tiered topics.
+pub const WAY_OUT: &str = "Set remote.log.storage.system.enable=true with the keys of the store, or reassign the \
+    replicas to brokers that have it. Run Kafka on this node if it uses ZooKeeper. Otherwise you can also delete the \
+    remote records: set remote.storage.enable=false and remote.log.delete.on.disable=true for the topic while such a \
+    broker leads it. See docs/migrate-from-kafka.md";
+
 /// Begins and ends the refusal of this shard's replicas among `changed`, before they take the roles of `image`.
 /// Returns the newly refused ones, for [`end_roles`].
 pub fn update(
@@ -21,6 +28,9 @@ pub fn update(
     image: &MetadataImage,
     changed: &BTreeMap<Uuid, Vec<PartitionIndex>>,
 ) -> Vec<TopicIdPartition> {
+    if shard.config.tiering.is_some() {
+        return Vec::new();
+    }
     let (offline, mut refused) = (&shard.node.offline, Vec::new());
     for (topic_id, indexes) in changed {
         let Some(topic) = image.topic_by_id(*topic_id) else {
@@ -51,9 +61,8 @@ pub fn refuse(shard: &Shard, topic: &str, key: TopicIdPartition) {
     if let Some(more) = repeated::due(format!("tiered {topic}")) {
         tracing::error!(
             topic,
-            "tiered storage is not supported: this broker's replicas of a topic with remote.storage.enable=true are \
-             offline, and it will not start again with them. {}{more}",
-            tiered::WAY_OUT
+            "tiered storage is off: this broker's replicas of a topic with remote.storage.enable=true are \
+             offline, and it will not start again with them. {WAY_OUT}{more}"
         );
     }
 }

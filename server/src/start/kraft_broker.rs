@@ -49,6 +49,7 @@ use crate::node::kraft_controller_status::KraftControllerStatus;
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::listener_security::ListenerSecurity;
 use crate::node::metadata_mode::MetadataMode;
+use crate::node::remote_logs::RemoteLogs;
 use crate::shard::Shard;
 
 /// How often a start that waits says for what.
@@ -83,6 +84,7 @@ enum KraftStartInterruption {
 /// Joins the cluster, and opens everything that the shards need. Returns `None` if a signal has ended the start.
 pub fn prepare(
     config: ServerConfig,
+    remote: Option<RemoteLogs>,
     settings: &KraftBrokerSettings,
     interface: ring::KernelIoInterfaceKind,
     credentials: &BootstrapScramCredentials,
@@ -147,7 +149,7 @@ pub fn prepare(
         }
     };
     // The quorum may have had no leader at the first check.
-    if let Err(reason) = unsupported::check(&image, config.node_id) {
+    if let Err(reason) = unsupported::check(&config, &image, config.node_id) {
         abandon(&thread, &kraft, opener);
         let reason = format!("{reason}. No partition's log was changed");
         return Err(BrokerStartOrRunError::Kraft(reason));
@@ -184,7 +186,8 @@ pub fn prepare(
     directories.restore_strays(&image, config.node_id, &is_own)?;
     let found = load_logs::load(&config, &directories, &image, &is_own, monitor)?;
     let mode = MetadataMode::Kraft(kraft.status.clone());
-    let node = SharedNodeState::new(config, mode, directories, &image);
+    let mut node = SharedNodeState::new(config, mode, directories, &image);
+    node.remote = remote;
     node.listener_security.set_all(security);
     let mut logs = found.assign_replicas(&node, &image);
     for assigned in logs.iter_mut().flatten() {

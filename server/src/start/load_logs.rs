@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use config::ServerConfig;
 use config::describe::BrokerConfigDescriber;
-use config::topic_log::topic_settings;
+use config::topic_log::TopicSettings;
 use controller::image::{DIRECTORY_UNASSIGNED, MetadataImage, PartitionImage};
 use controller::replica_directories::directory_of;
 use controller::zk_broker::{substitute_id, wire_topic_id};
@@ -62,10 +62,7 @@ pub fn load(
 ) -> Result<LoadedLogs, LogDirectoriesError> {
     monitor.set_state(BrokerLifecycleState::Recovery);
     let broker = BrokerConfigDescriber::new(config, image);
-    let log_config = |topic: &str| {
-        let overrides = image.topic_overrides(topic);
-        Arc::new(topic_settings(&broker, &overrides).log)
-    };
+    let log_config = |topic: &str| Arc::new(TopicSettings::of(&broker, image, topic).log);
     let is_stray = |partition: &TopicPartition, id: Option<Uuid>| !is_own(partition, id);
     let recorded = |partition: &TopicPartition| {
         let topic = image.topic(&partition.topic)?;

@@ -1,5 +1,5 @@
 //! Refuses a start with data that the node cannot serve: features beyond those that it claims, and replicas of
-//! tiered topics. All modes apply [`check`], and differ in where they read the metadata.
+//! tiered topics without tiered storage. All modes apply [`check`], and differ in where they read the metadata.
 //!
 //! Invariant: nothing here creates or changes a file, so it comes before the directories are locked. What is assigned
 //! to a running broker is refused in `shard/tiered_replicas`.
@@ -20,6 +20,7 @@ use crate::kraft::registration::unsupported_features;
 use crate::metadata::kraft::bootstrap;
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::listener_security::ListenerSecurity;
+use crate::shard::tiered_replicas::WAY_OUT;
 
 /// The limit of the buffers for a controller's responses.
 const BUFFER_BYTES_MAX: usize = 32 << 20;
@@ -35,22 +36,37 @@ pub enum Unsupported {
     )]
     Features(Vec<String>),
     #[error(
-        "tiered storage is not supported, and this node has replicas of topics with remote.storage.enable=true: {} ({} \
+        "tiered storage is not available, and this node has replicas of topics with remote.storage.enable=true: {} ({} \
          in all). {}",
-        .0[..NAMED_MAX.min(.0.len())].join(", "), .0.len(), tiered::WAY_OUT
+        .0[..NAMED_MAX.min(.0.len())].join(", "), .0.len(), WAY_OUT
     )]
     Tiered(Vec<String>),
+    #[error(
+        "the log directories have tiered logs, such as one of {0}, but no metadata log with the settings of their \
+         topics. Put __cluster_metadata-0 back. If it is lost, move the directories away, start with empty ones, and \
+         restore the topics from the store: see docs/restore.md. Run Kafka on those of a ZooKeeper broker"
+    )]
+    TieredWithoutMetadata(String),
 }
 
 /// Checks the metadata for the node with this id. A node that is only a controller has no replicas.
-pub fn check(image: &MetadataImage, me: BrokerId) -> Result<(), Unsupported> {
+pub fn check(
+    config: &ServerConfig,
+    image: &MetadataImage,
+    me: BrokerId,
+) -> Result<(), Unsupported> {
     check_features(image)?;
-    refuse_tiered(tiered::topics_on(image, me))
+    check_replicas(config, image, me)
 }
 
-/// Checks the logs of a broker whose topics have their settings in a ZooKeeper that is not available.
+/// Checks the logs of a broker whose topics have their settings in a ZooKeeper that is not available. They would
+/// be opened as logs that are not tiered.
 pub fn check_logs(config: &ServerConfig) -> Result<(), Unsupported> {
-    refuse_tiered(preview::tiered_topics(&config.log_dirs))
+    let topics = preview::tiered_topics(&config.log_dirs);
+    match topics.iter().min().filter(|_| config.tiering.is_some()) {
+        Some(topic) => Err(Unsupported::TieredWithoutMetadata(topic.clone())),
+        None => refuse_tiered(topics),
+    }
 }
 
 /// Checks the features in the local metadata log alone.
@@ -69,7 +85,7 @@ pub fn check_standalone(config: &ServerConfig) -> Result<(), Unsupported> {
         ),
         checked => checked?,
     }
-    refuse_tiered(tiered::topics_on(local.image(), config.node_id))
+    check_replicas(config, local.image(), config.node_id)
 }
 
 /// The leader's metadata decides, since a cause may have come or gone while the node was stopped. Without a leader
@@ -89,7 +105,7 @@ pub fn check_kraft(
         let records = log.flat_map(|it| bootstrap::records(&it)).flatten();
         records.for_each(|record| local.apply(&record));
     }
-    let by_local = check(local.image(), config.node_id);
+    let by_local = check(config, local.image(), config.node_id);
     let search = match by_local {
         Ok(()) => LeaderSearch::OneRound,
         Err(_) => LeaderSearch::UntilTimeout,
@@ -106,7 +122,7 @@ pub fn check_kraft(
     // The calling thread gets a runtime of its own later.
     match std::thread::scope(|scope| scope.spawn(fetch).join()).expect("the thread does not panic")
     {
-        Some(newest) => check(newest.image(), config.node_id),
+        Some(newest) => check(config, newest.image(), config.node_id),
         None => by_local.inspect_err(|_| {
             tracing::warn!(
                 "no leader of the quorum was found, so this node's own metadata decides"
@@ -125,6 +141,17 @@ fn check_features(image: &MetadataImage) -> Result<(), Unsupported> {
     match beyond.is_empty() {
         true => Ok(()),
         false => Err(Unsupported::Features(unsupported_features(None, &beyond))),
+    }
+}
+
+fn check_replicas(
+    config: &ServerConfig,
+    image: &MetadataImage,
+    me: BrokerId,
+) -> Result<(), Unsupported> {
+    match config.tiering {
+        Some(_) => Ok(()),
+        None => refuse_tiered(tiered::topics_on(image, me)),
     }
 }
 

@@ -62,7 +62,11 @@ pub fn prepare(
     let cluster_id = session.create_znodes()?;
     let live = session.read_metadata()?;
     if !is_new_cluster {
-        unsupported::check(&live.newest(), opener.broker_id().unwrap_or(BrokerId::NONE))?;
+        unsupported::check(
+            config,
+            &live.newest(),
+            opener.broker_id().unwrap_or(BrokerId::NONE),
+        )?;
         opener.lock()?;
     }
     let id = session.broker_id(opener.broker_id())?;

@@ -1,4 +1,4 @@
-//! Replicas of topics with `remote.storage.enable=true`, at a start and on a running broker.
+//! Replicas of topics with `remote.storage.enable=true`, at a start and on a running broker without tiered storage.
 
 use std::fs;
 
@@ -16,6 +16,7 @@ use super::{
 const REFUSAL: &[&str] = &[
     "tiered storage",
     "remote.storage.enable=true",
+    "remote.log.storage.system.enable=true",
     "history",
     "reassign",
 ];
@@ -32,7 +33,7 @@ fn tier_in_log(node: &Node, topic: &str) {
     );
 }
 
-/// Makes the topic `history` tiered, which no node of chiplog does on request.
+/// Makes the topic `history` tiered, which no node without tiered storage does on request.
 fn tier(cluster: &mut Cluster) {
     if let Some(quorum) = &mut cluster.quorum {
         quorum[CONTROLLER].stop();
@@ -179,6 +180,8 @@ fn a_controller_ends_tiering_only_with_the_deletion() {
     let mut cluster = with_topics(own_controller());
     tier(&mut cluster);
     assert_ne!(cluster.run(1, DISABLE).exit, 0);
+    let limit = "configs --alter --topic history --add-config local.retention.ms=1";
+    cluster.run(1, limit).succeeded();
     disable_and_delete(&cluster);
 }
 

@@ -45,10 +45,11 @@ pub(super) struct ReplicaFetcher {
     pub(super) has_unnamed_topic: Cell<bool>,
     paused: RefCell<Vec<Rc<FollowedPartition>>>,
     pub(super) out_of_range: RefCell<Vec<Rc<FollowedPartition>>>,
+    pub(super) tiered: RefCell<Vec<Rc<FollowedPartition>>>,
     /// The number of logs that are written or truncated.
     busy: Cell<usize>,
     /// Notified when a partition can be fetched.
-    ready: LocalNotify,
+    pub(super) ready: LocalNotify,
     /// Partitions were added since the last request.
     has_new_partitions: Cell<bool>,
     /// Notified when a partition is added.
@@ -87,6 +88,7 @@ impl ReplicaFetcher {
             has_unnamed_topic: Cell::new(false),
             paused: RefCell::default(),
             out_of_range: RefCell::default(),
+            tiered: RefCell::default(),
             busy: Cell::new(0),
             ready: LocalNotify::new(),
             has_new_partitions: Cell::new(false),
@@ -168,6 +170,9 @@ impl ReplicaFetcher {
         while !self.replicas.borrow().is_empty() {
             self.end_pauses();
             self.find_ranges(shard, &connection).await?;
+            if !self.tiered.borrow().is_empty() {
+                Box::pin(self.skip_tiered(shard, &connection)).await?;
+            }
             self.hold_back_throttled(shard);
             if !self.out_of_range.borrow().is_empty() {
                 continue;
@@ -307,6 +312,10 @@ impl ReplicaFetcher {
             PartitionFetchState::Paused(_) => {
                 session.exclude(key);
                 self.paused.borrow_mut().push(replica.clone());
+            }
+            PartitionFetchState::Tiered => {
+                session.exclude(key);
+                self.tiered.borrow_mut().push(replica.clone());
             }
             PartitionFetchState::OutOfRange => {
                 session.exclude(key);

@@ -135,6 +135,7 @@ impl ReplicaFetcher {
                 self.truncate(replica, TruncationTarget::BeginAt(start), pause)
             }
             AfterFetch::RequestRange => self.begin(replica, PartitionFetchState::OutOfRange),
+            AfterFetch::SkipTiered => self.begin(replica, PartitionFetchState::Tiered),
             AfterFetch::Fetch => self.begin(replica, PartitionFetchState::Fetching),
             AfterFetch::Pause => {
                 let pause = replica.retry.borrow_mut().on_failure(pause);

@@ -30,12 +30,14 @@ pub struct FollowedPartition {
 pub enum PartitionFetchState {
     /// Its next records are fetched.
     Fetching,
-    /// Its log is written or truncated.
+    /// Its log is written or truncated, or waits for the remote store.
     Busy,
     /// Not fetched until this time.
     Paused(Instant),
     /// The leader's log start and end offsets are being requested.
     OutOfRange,
+    /// Its next records are only in the remote store, and the leader is asked where to continue.
+    Tiered,
     /// Not fetched until the next leader epoch.
     Stopped,
 }

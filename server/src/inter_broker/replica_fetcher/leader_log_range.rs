@@ -23,14 +23,15 @@ use crate::shard::Shard;
 
 /// The requested offset, as its timestamp in ListOffsets.
 #[derive(Clone, Copy)]
-enum OffsetQuery {
+pub(super) enum OffsetQuery {
     /// The end of the log, for followers.
     End = -1,
     Start = -2,
+    LocalStart = -4,
 }
 
 /// An offset for each topic name and partition index.
-type OffsetsByPartition = HashMap<(String, i32), Result<Offset, ErrorCode>>;
+pub(super) type OffsetsByPartition = HashMap<(String, i32), Result<Offset, ErrorCode>>;
 
 impl ReplicaFetcher {
     /// Finds the ranges of the partitions that are out of range, and where to continue.
@@ -82,7 +83,7 @@ impl ReplicaFetcher {
     }
 }
 
-fn send_request(
+pub(super) fn send_request(
     shard: &Shard,
     connection: &BrokerConnection,
     replicas: &[Rc<FollowedPartition>],
@@ -107,12 +108,16 @@ fn send_request(
         topics: topics.into_iter().map(topic).collect(),
         ..Default::default()
     };
-    let version = shard.request_versions().list_offsets;
+    let version = match bound {
+        OffsetQuery::End | OffsetQuery::Start => shard.request_versions().list_offsets,
+        // Every broker with tiered storage has it.
+        OffsetQuery::LocalStart => 8,
+    };
     let encode = |encoder: &mut _, version| request.encode(encoder, version);
     connection.send_request(ApiKey::ListOffsets, version, encode)
 }
 
-fn offsets(
+pub(super) fn offsets(
     received: &UndecodedInterBrokerResponse,
 ) -> Result<OffsetsByPartition, BrokerConnectionError> {
     let response = received.decode(ListOffsetsResponse::decode)?;
