@@ -10,6 +10,7 @@ mod expire;
 mod queue;
 mod reader;
 pub(crate) mod restore;
+mod same_store;
 pub(crate) mod writer;
 
 use std::cell::RefCell;
@@ -45,6 +46,7 @@ pub struct Tiered {
     unfinished: RefCell<HashMap<TopicIdPartition, Arc<Segment>>>,
     /// To the leaders of the metadata topic.
     connections: CoordinatorToBrokerConnections,
+    same_store: same_store::SameStore,
     topic_deleted: LocalNotify,
 }
 
@@ -53,6 +55,11 @@ pub struct Tiered {
 pub enum Error {
     #[error(transparent)]
     Store(#[from] remote::Error),
+    #[error(
+        "the store lacks the newest segments of the cluster: {0}. Correct the bucket, root or key prefix, or mount the directory. \
+         If the objects are lost, give them up with delete-records"
+    )]
+    OtherStore(remote::Error),
     #[error("cannot read a local segment: {0}")]
     Local(#[from] std::io::Error),
     #[error(
@@ -169,6 +176,20 @@ fn update_tiered_end(shard: &Shard, partition: &Partition) -> Option<Offset> {
     end
 }
 
+fn report_shortened_log(shard: &Shard, partition: &Partition) {
+    if let (Some(index), Ok(end)) = (remote(shard).index(&partition.key), partition.written_end())
+        && let Some(last) = index.finished_after(end).last()
+        && leads(shard, partition)
+    {
+        tracing::error!(
+            partition = %partition.name(),
+            "the log ends at offset {end}, but tiered storage has records up to {}, as after a lost disk or an unclean election. \
+             They are not served, and stay in the store until retention passes them; see docs/restore.md",
+            last.end - 1
+        );
+    }
+}
+
 fn is_tiered(partition: &Partition) -> bool {
     partition
         .log()
@@ -215,6 +236,7 @@ impl ReplicaRoleChangeListener for LeadershipListener {
                 .await
                 .is_ok()
             {
+                report_shortened_log(&shard, &partition);
                 begin_round(&shard, &partition);
             }
         });

@@ -58,7 +58,10 @@ impl History {
     /// The offset below which the segment has the records of this log; `None` if they have none in common.
     pub fn common_end(&self, segment: &Segment) -> Option<Offset> {
         let mut newest_first = ranges(&segment.epochs, segment.end).rev();
-        newest_first.find_map(|(epoch, range)| Some(overlap(self.range_of(epoch)?, &range)?.end))
+        // Starts are not compared: a replica that has fetched compacted records may begin an epoch later.
+        let end =
+            newest_first.find_map(|(epoch, range)| Some(self.range_of(epoch)?.end.min(range.end)));
+        end.filter(|end| *end > segment.start)
     }
 
     pub(crate) fn range_of(&self, epoch: LeaderEpoch) -> Option<&Range<Offset>> {

@@ -28,6 +28,10 @@ pub fn register(
     let node = registration.id;
     store.register(registration)?;
     commit(store, |image| MetadataRecordsAndResponse {
+        records: controller::tiered::next_epochs(image, node),
+        outcome: (),
+    })?;
+    commit(store, |image| MetadataRecordsAndResponse {
         records: standalone_bootstrap::elect(image, node),
         outcome: (),
     })
@@ -211,6 +215,7 @@ mod tests {
                 transaction_replication_factor: 1,
                 transaction_segment_bytes: 100 << 20,
                 transaction_min_isr: 1,
+                remote_log: None,
                 share: Default::default(),
             };
             adopt_topics(&mut *store, NODE, &found, &internal).unwrap();

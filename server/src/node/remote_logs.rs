@@ -101,6 +101,10 @@ impl RemoteLogs {
         Some(loaded.indexes.get(key).cloned().unwrap_or_default())
     }
 
+    pub fn is_all_loaded(&self) -> bool {
+        self.topic().partitions.iter().all(|it| it.is_loaded)
+    }
+
     /// The partitions whose loaded metadata has records.
     pub fn partitions(&self) -> HashSet<TopicIdPartition> {
         let topic = self.topic();

@@ -282,9 +282,7 @@ impl ShardFetchReader {
         let requested = &self.request.partitions[self.reads.len()];
         read.available_bytes = available_in(requested, &read);
         self.copied_bytes += read.copy.as_ref().map_or(0, Vec::len);
-        if let Some(RecordSlice::Remote(bytes)) = &read.slice {
-            self.remote_bytes += bytes.len().min(requested.max_bytes);
-        }
+        self.remote_bytes += remote_plan::bytes_of(&read).min(requested.max_bytes);
         self.reads.push(read);
     }
 

@@ -77,6 +77,7 @@ fn may_copy(shard: &Shard, partition: &Partition) -> bool {
 async fn copy(shard: &Rc<Shard>, partition: &Partition, plan: PlannedCopy) -> Result<Next, Error> {
     let (remote, key) = (remote(shard), partition.key);
     remote.counters.add(key.topic_id, Count::CopyRequests, 1);
+    shard.service::<Tiered>().same_store.check(shard).await?;
     let local = plan
         .disk()
         .offload(DiskCallKind::Read, move || plan.run())

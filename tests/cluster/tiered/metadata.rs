@@ -1,4 +1,4 @@
-//! `__remote_log_metadata` when operators mistreat it.
+//! `__remote_log_metadata` when operators mistreat it, and when a log no longer agrees with it.
 
 use chiplog_tests::node::Node;
 use chiplog_tests::tiered::{self, EARLIEST, Log, METADATA_TOPIC, OFFSET_OUT_OF_RANGE, Store};
@@ -45,4 +45,35 @@ fn its_deletion_deletes_no_object_and_resets_no_consumer() {
     assert_eq!(log.offset(&node, EARLIEST), 0);
     assert_ne!(log.fetch(&mut node.connect(), 0).error, OFFSET_OUT_OF_RANGE);
     log.assert_readable(&node, lost..log.end());
+}
+
+#[test]
+fn new_records_of_a_lost_log_are_not_taken_for_those_in_the_store() {
+    let store = Store::directory();
+    let mut node = tiered::node(&store);
+    Log::create(&node, "t").tier(&node, 2);
+    node.stop();
+    std::fs::remove_dir_all(node.log_directory().join("t-0")).unwrap();
+    node.start_again();
+    node.wait_for_line(&["but tiered storage has records up to 199"]);
+    let mut log = Log::new("t", 0);
+    log.tier(&node, 3);
+    log.assert_complete(&node);
+    assert_eq!(store.starts("t", "log"), [0, 0, 100, 100, 200]);
+}
+
+#[test]
+fn nothing_is_copied_under_a_mistyped_prefix() {
+    let store = Store::directory();
+    let mut node = tiered::node(&store);
+    let mut log = Log::create(&node, "t");
+    log.tier(&node, 1);
+    node.stop();
+    node.start_again_with("rsm.config.key.prefix", "mistyped/");
+    log.write_segments(&node, 2);
+    node.wait_for_line(&["the store lacks the newest segments", "mistyped/"]);
+    node.stop();
+    node.start_again_with("rsm.config.key.prefix", "");
+    log.wait_until_tiered(&node);
+    log.assert_complete(&node);
 }

@@ -11,6 +11,21 @@ use crate::shard::Shard;
 use crate::shard_requests::record_slice::RecordSlice;
 use crate::shard_requests::remote_reads::{RemoteRead, RemoteReads, STORE_ERROR, StoreWait};
 
+/// What a download usually returns.
+const DOWNLOAD_BYTES: usize = 1 << 20;
+
+/// A response holds its memory in the cache until the client has taken it. This number of full ones fit.
+const RESPONSES_IN_CACHE: usize = 16;
+
+/// The remote bytes that a read has, or waits for. Downloads for more than one response would be evicted before they are read.
+pub(super) fn bytes_of(read: &LogReadResult) -> usize {
+    match (&read.slice, read.store_wait) {
+        (Some(RecordSlice::Remote(bytes)), _) => bytes.len(),
+        (_, Some(StoreWait::Downloading | StoreWait::DownloadingAgain(_))) => DOWNLOAD_BYTES,
+        _ => 0,
+    }
+}
+
 impl ShardFetchReader {
     /// `result` has the offsets of the partition.
     #[cold]
@@ -24,8 +39,14 @@ impl ShardFetchReader {
         let isolation = self.request.isolation;
         result.error = ErrorCode::None;
         result.aborted = (isolation == FetchIsolation::ReadCommitted).then(Vec::new);
+        let cache_bytes = shard
+            .config
+            .tiering
+            .as_ref()
+            .map_or(0, |it| it.store.cache_bytes_max);
+        let share = cache_bytes / RESPONSES_IN_CACHE / shard.count();
         // Earlier partitions fill the response.
-        if self.remote_bytes >= self.request.max_bytes.max(1) {
+        if self.remote_bytes >= self.request.max_bytes.min(share).max(1) {
             return Ok(PartitionReadPlan::warm(result));
         }
         match RemoteReads::read(shard, partition, range, isolation, self.watch.as_ref())? {

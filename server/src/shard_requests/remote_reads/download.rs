@@ -156,6 +156,9 @@ impl RemoteLog {
             if aborted.is_complete {
                 return Ok(());
             }
+            if spans.len() == SEARCHED_TOGETHER {
+                ring::yield_to_end_of_turn().await;
+            }
             searched = spans.pop();
         }
     }

@@ -24,7 +24,8 @@ pub(super) enum Failure {
     #[error("the partition's segments are not loaded from __remote_log_metadata: {0}")]
     NotLoaded(String),
     #[error(
-        "__remote_log_metadata has no segment with offsets {} to {}; if they are lost, delete the records before offset {}",
+        "__remote_log_metadata has no segment with offsets {} to {}; `chiplog tiered restore` lists them again if the store has them \
+         (docs/restore.md), and only otherwise delete the records before offset {}",
         .0.start, .0.end - 1, .0.end
     )]
     NoSegment(Range<Offset>),

@@ -1,0 +1,104 @@
+//! Checks before the first copy that the store is the one with the cluster's segments. After a mistyped prefix or a missing
+//! mount, new segments would leave the disks for a place where the corrected broker does not find them.
+
+use std::cell::Cell;
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Instant;
+
+use protocol::ids::TimestampMs;
+use remote::{ErrorKind, Suffix};
+use tiering::{Segment, State};
+
+use super::{Error, remote, settings};
+use crate::clock;
+use crate::shard::Shard;
+use crate::shard::task_lock::ShardLocalAsyncMutex;
+
+/// One of the newest segments of this number of partitions must exist. A lifecycle rule removes the oldest.
+const SAMPLES_MAX: usize = 8;
+
+pub struct SameStore {
+    started: TimestampMs,
+    is_confirmed: Cell<bool>,
+    /// Otherwise a result holds for one round.
+    last: Cell<Option<(Instant, remote::Result<()>)>>,
+    turn: ShardLocalAsyncMutex,
+}
+
+impl Default for SameStore {
+    fn default() -> SameStore {
+        SameStore {
+            started: clock::now_ms(),
+            is_confirmed: Cell::new(false),
+            last: Cell::new(None),
+            turn: Default::default(),
+        }
+    }
+}
+
+impl SameStore {
+    pub async fn check(&self, shard: &Shard) -> Result<(), Error> {
+        let _turn = self.turn.lock().await;
+        if self.is_confirmed.get() {
+            return Ok(());
+        }
+        let (at, result) = match self
+            .last
+            .take()
+            .filter(|it| it.0.elapsed() < settings(shard).task_interval)
+        {
+            Some(recent) => recent,
+            None => {
+                let result = self.find_sample(shard).await;
+                (Instant::now(), result)
+            }
+        };
+        self.last.set(Some((at, result.clone())));
+        result.map_err(|error| match error.kind {
+            ErrorKind::Missing => Error::OtherStore(error),
+            _ => Error::Store(error),
+        })
+    }
+
+    async fn find_sample(&self, shard: &Shard) -> remote::Result<()> {
+        // Indexes are loaded one by one, and the first may be empty.
+        let loaded = remote(shard).wait_until(|| remote(shard).is_all_loaded().then_some(()));
+        let _ = ring::timer::timeout(settings(shard).task_interval, loaded).await;
+        let (store, mut result) = (&remote(shard).store, Ok(()));
+        for segment in self.samples(shard) {
+            match store
+                .manifest(&store.key(&segment, Suffix::Manifest)?)
+                .await
+            {
+                Err(error) if error.kind == ErrorKind::Missing => result = Err(error),
+                Err(error) if error.kind != ErrorKind::Damaged => return Err(error),
+                _ => {
+                    self.is_confirmed.set(true);
+                    return Ok(());
+                }
+            }
+        }
+        result
+    }
+
+    /// What this process has copied shows nothing.
+    fn samples(&self, shard: &Shard) -> Vec<Arc<Segment>> {
+        let is_own =
+            |it: &Segment| it.broker == shard.node.broker_id && it.event_time >= self.started;
+        let newest = |key| {
+            let index = remote(shard).index(&key)?;
+            shard.image().topic_by_id(key.topic_id)?;
+            let (segment, _) = index.segments().rfind(|it| it.1 == State::CopyFinished)?;
+            (!is_own(segment)).then(|| segment.clone())
+        };
+        let mut samples: Vec<_> = remote(shard)
+            .partitions()
+            .into_iter()
+            .filter_map(newest)
+            .collect();
+        samples.sort_unstable_by_key(|it| Reverse(it.event_time));
+        samples.truncate(SAMPLES_MAX);
+        samples
+    }
+}
