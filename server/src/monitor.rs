@@ -25,6 +25,9 @@ mod scrape;
 mod shard_calls;
 mod shard_snapshot;
 mod share_lag;
+mod tiered_probe;
+mod tiered_samples;
+mod tiered_state;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
@@ -56,6 +59,7 @@ use disk_space::DiskSpaceByLogDir;
 use leader_offsets::PeerBrokerHighWatermarkCache;
 pub use restart_probes::NodeMetadataNotCurrentError;
 pub use shard_calls::ShardUnresponsiveError;
+pub use tiered_state::{CopyWait, TieredPartition};
 
 /// What other threads know of the node, from before its start until after its end. No method blocks unless it
 /// says so.

@@ -77,6 +77,16 @@ fn decoded_records_and_lag_without_a_commit_are_shown() {
 }
 
 #[test]
+fn a_tiered_topic_shows_what_is_not_copied() {
+    let store = chiplog_tests::tiered::Store::directory();
+    let (node, mut log) = crate::tiered::start(&store);
+    crate::tiered::during_outage(&store, || {
+        log.write_segments(&node, 1);
+        run_script(&node, "tiered.js", &[]);
+    });
+}
+
+#[test]
 fn a_user_without_read_sees_no_record() {
     let users = r#"user_alice="secret of alice" user_bob="secret of bob""#;
     let listeners = format!(

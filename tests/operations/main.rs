@@ -14,4 +14,5 @@ mod node_metrics;
 mod package;
 mod prometheus;
 mod schema_registry;
+mod tiered;
 mod tools;

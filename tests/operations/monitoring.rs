@@ -12,7 +12,10 @@ use std::path::PathBuf;
 
 use chiplog_tests::paths::tests_directory;
 
-pub use page_format::{KRAFT_CONTROLLER_SERIES_HEADING, KRAFT_SERIES_HEADING, documented_series};
+pub use page_format::{
+    KRAFT_CONTROLLER_SERIES_HEADING, KRAFT_SERIES_HEADING, TIERED_SERIES_HEADING,
+    documented_series, objections_of_promtool,
+};
 
 /// The values of `chiplog.metrics.names`.
 const NAMING_SCHEMES: [&str; 3] = ["strimzi", "confluent", "reporter"];

@@ -65,6 +65,8 @@ enum HealthCommandCheckKind {
     InSync,
     /// Stopping the broker takes no partition offline, or below min.insync.replicas.
     SafeToStop,
+    /// The node copies, reads and deletes the segments of tiered topics without errors.
+    Tiering,
 }
 
 /// An answer with its reasons. The first line is a summary.
@@ -100,6 +102,11 @@ fn ask(options: &HealthCommandOptions) -> ToolResult<HealthCommandCheckResult> {
     let check = match options.check {
         HealthCommandCheckKind::InSync => MetadataBasedBrokerHealthChecker::in_sync,
         HealthCommandCheckKind::SafeToStop => MetadataBasedBrokerHealthChecker::safe_to_stop,
+        HealthCommandCheckKind::Tiering => {
+            return Err(ToolError::usage(
+                "Only a node's HTTP port knows whether it is tiering: use --url instead of --bootstrap-server.",
+            ));
+        }
         HealthCommandCheckKind::Live | HealthCommandCheckKind::Ready => {
             return Err(ToolError::usage(
                 "Only a node's HTTP port knows whether it is live and ready: use --url instead of \

@@ -127,6 +127,8 @@ interface TopicDetailJson extends TopicJson {
   retentionMs: Int64Text | null;
   retentionBytes: Int64Text | null;
   minInsyncReplicas: number | null;
+  /** Null unless the topic is tiered and the user may see its settings. */
+  tiering: { remoteBytes: Int64Text | null; error: string | null } | null;
   can: { read: boolean; write: boolean; alter: boolean; alterConfigs: boolean; delete: boolean };
   warnings: string[];
 }
@@ -141,6 +143,25 @@ interface PartitionJson {
   endOffset: Int64Text | null;
   records: Int64Text | null;
   sizeBytes: Int64Text | null;
+}
+
+interface TieredPartitionJson {
+  partition: number;
+  leader: number | null;
+  startOffset: Int64Text | null;
+  localStartOffset: Int64Text | null;
+  lastTieredOffset: Int64Text | null;
+  endOffset: Int64Text | null;
+  remoteBytes: Int64Text | null;
+  /** Null unless this node leads the partition. */
+  uncopied: {
+    bytes: Int64Text;
+    closedSegments: number;
+    ageMs: number | null;
+    reason: string | null;
+    reasonText: string | null;
+    error: string | null;
+  } | null;
 }
 
 interface GroupJson extends LagJson {
@@ -270,6 +291,7 @@ interface ApiGetResponses {
   topic: TopicDetailJson;
   "topic/configs": ListPageJson<ConfigEntryJson>;
   "topic/partitions": ListPageJson<PartitionJson>;
+  "topic/tiering": ListPageJson<TieredPartitionJson>;
   groups: ListPageJson<GroupJson>;
   group: GroupDetailJson;
   "group/offsets": ListPageJson<GroupOffsetJson>;

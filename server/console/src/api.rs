@@ -9,6 +9,7 @@ mod login;
 mod quorum;
 mod reassignments;
 mod records;
+mod tiering;
 mod topics;
 
 use std::time::Instant;
@@ -57,6 +58,7 @@ const ROUTES: &[(&str, WebConsoleRouteAccessLevel, WebConsoleRouteHandler)] = &[
     ("topics", Metadata, Json(topics::list)),
     ("topic", Metadata, Json(topics::describe)),
     ("topic/partitions", Metadata, Json(topics::partitions)),
+    ("topic/tiering", Metadata, Json(tiering::partitions)),
     ("topic/configs", Metadata, Json(configs::of_topic)),
     ("groups", Metadata, Json(groups::list)),
     ("group", Metadata, Json(groups::describe)),

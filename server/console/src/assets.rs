@@ -24,7 +24,7 @@ pub fn respond(request: &WebConsoleHttpRequest) -> WebConsoleApiResult<WebConsol
         path => path.strip_prefix("/assets/"),
     };
     let Some(file) = FILES.iter().find(|file| Some(file.path) == path) else {
-        let text = "There is no such page. This port serves /, /metrics, /livez, /readyz, /in-sync and \
+        let text = "There is no such page. This port serves /, /metrics, /livez, /readyz, /tiering, /in-sync and \
                     /safe-to-stop.";
         return Err(WebConsoleApiErrorKind::NotFound.because(text));
     };

@@ -2,7 +2,7 @@
 //!
 //! A request passes `request_origin`, and is then a file (`assets`) or a row of `api`. The API is a Kafka
 //! client of the node's own cluster (`cluster`) with the login of its user (`sessions`), so brokers enforce
-//! their ACLs. Only the plots (`history`) and the verdicts on restarts come from the node's memory.
+//! their ACLs. Only the plots (`history`), the verdicts on restarts and the state of tiering come from the node's memory.
 //! Records are decoded with `schemas` from a registry, for which the node has its own credentials.
 //!
 //! Must not know sockets of HTTP or the node's shards. Calls block, and run on threads of the caller.

@@ -9,6 +9,7 @@
 
 mod cursor;
 mod decoder;
+mod fetch;
 mod json_spelling;
 mod match_queue;
 mod partition_scan;
@@ -25,13 +26,14 @@ use std::time::{Duration, Instant};
 
 use client::{ClientIsolationLevel, ClientResult, ToolClientError};
 use protocol::error::ErrorCode;
-use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use protocol::messages::fetch::{FetchPartition, PartitionData};
 
 use crate::cluster::metadata::{WebConsoleTopicMetadata, leader_of};
 use crate::cluster::{CONCURRENT_BROKERS_MAX, WARNINGS_MAX, WebConsoleClusterAccessContext};
 use crate::error::WebConsoleApiResult;
 pub use cursor::{WebConsoleRecordCursor, WebConsoleRecordScanDirection};
 pub use decoder::RecordDecoder;
+use fetch::{fetch, has_bytes};
 use partition_scan::WebConsolePartitionRecordScan;
 pub use search::WebConsoleRecordTextFilter;
 use shown_record::WebConsoleRecordTruncationLimits;
@@ -285,8 +287,6 @@ impl<'a> WebConsoleTopicRecordScan<'a> {
                 return Ok(true);
             }
         };
-        let has_bytes =
-            |it: &PartitionData<'_>| it.records.as_ref().is_some_and(|it| !it.is_empty());
         let is_empty_response = !partitions.iter().any(has_bytes);
         let mut is_changed = false;
         for data in partitions {
@@ -363,32 +363,4 @@ impl<'a> WebConsoleTopicRecordScan<'a> {
             skipped_offsets,
         }
     }
-}
-
-fn fetch(
-    call: &WebConsoleClusterAccessContext<'_>,
-    leader: i32,
-    topic: &str,
-    partitions: Vec<FetchPartition>,
-    isolation: ClientIsolationLevel,
-) -> ClientResult<Vec<PartitionData<'static>>> {
-    let sizes = partitions.iter().map(|it| it.partition_max_bytes);
-    let request = FetchRequest {
-        replica_id: -1,
-        max_wait_ms: 0,
-        min_bytes: 0,
-        max_bytes: sizes.fold(0, i32::saturating_add),
-        isolation_level: isolation as i8,
-        session_epoch: -1,
-        topics: vec![FetchTopic {
-            topic: topic.into(),
-            partitions,
-            ..Default::default()
-        }],
-        ..Default::default()
-    };
-    let response = call.send(leader, &request)?;
-    ToolClientError::check(response.error_code, None)?;
-    let topics = response.responses.into_iter();
-    Ok(topics.flat_map(|topic| topic.partitions).collect())
 }

@@ -4,6 +4,8 @@
 //! given, and the help text. Kafka's series are named by their MBean, from which `naming` derives
 //! the name in each scheme.
 
+mod tiered;
+
 use crate::definition::{
     MetricDefinition, counter, gauge, histogram, mbean_gauge, mbean_histogram, mbean_meter,
     per_scheme,
@@ -72,7 +74,7 @@ macro_rules! series {
     };
 }
 
-series! {
+tiered::append_to! {
     // Each of these is given once for each topic, and once without a label for the whole broker.
     BytesIn = mbean_meter(TOPIC, "BytesInPerSec"), [topic],
         "Bytes that were appended as the leader.";

@@ -112,6 +112,7 @@ impl NodeHealthAndMetricsSource {
 
         replicas.join(node, &shards);
         replica_samples::add(samples, node, &replicas, &shards);
+        self.add_tiered(samples, node, &image, &replicas)?;
         self.disk_space.add_samples(samples, node);
         if let Some(at) = node.events.cleaner_succeeded_at() {
             samples.add(MetricSeries::CleanerLastSuccess, &[], at.0 as f64 / 1000.0);

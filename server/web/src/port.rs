@@ -32,7 +32,10 @@ const IDLE_THREAD_KEPT_FOR: Duration = Duration::from_secs(70);
 
 // A full table then always has a connection that can be closed for a new one.
 const _: () = assert!(
-    console_requests::REQUESTS_MAX + scrape::REQUESTS_MAX + 2 * probes::REQUESTS_MAX
+    console_requests::REQUESTS_MAX
+        + scrape::REQUESTS_MAX
+        + 2 * probes::REQUESTS_MAX
+        + probes::TIERING_REQUESTS_MAX
         < CONNECTIONS_MAX
 );
 

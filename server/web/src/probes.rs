@@ -1,4 +1,4 @@
-//! The four probes. Each responds with 200 for yes and 503 for no, and says why in its body.
+//! The probes. Each responds with 200 for yes and 503 for no, and says why in its body.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,8 +11,9 @@ use server::monitor::NodeHealthAndMetricsSource;
 use crate::blocking_limiter::{HttpBlockingWorkLimiter, HttpRequestsSharingResult};
 use crate::response;
 
-/// For each of the two probes that read all partitions.
+/// For each of the two probes of a restart.
 pub const REQUESTS_MAX: usize = 32;
+pub const TIERING_REQUESTS_MAX: usize = 16;
 
 /// The text of a yes, or of a no.
 type HealthProbeResult = Result<String, String>;
@@ -23,6 +24,7 @@ pub enum HealthProbeKind {
     Ready,
     InSync,
     SafeToStop,
+    Tiering,
 }
 
 /// Serves the probes.
@@ -31,6 +33,7 @@ pub struct HealthProbeEndpoints {
     liveness_timeout: Duration,
     in_sync: PartitionWalkingHealthProbe,
     safe_to_stop: PartitionWalkingHealthProbe,
+    tiering: PartitionWalkingHealthProbe,
 }
 
 /// A probe that reads the metadata of all partitions, which takes too long for the thread of the port.
@@ -48,8 +51,12 @@ impl HealthProbeEndpoints {
         HealthProbeEndpoints {
             monitor,
             liveness_timeout,
-            in_sync: PartitionWalkingHealthProbe::new(in_sync),
-            safe_to_stop: PartitionWalkingHealthProbe::new(safe_to_stop),
+            in_sync: PartitionWalkingHealthProbe::new(in_sync, REQUESTS_MAX),
+            safe_to_stop: PartitionWalkingHealthProbe::new(safe_to_stop, REQUESTS_MAX),
+            tiering: PartitionWalkingHealthProbe::new(
+                NodeHealthAndMetricsSource::tiering_report,
+                TIERING_REQUESTS_MAX,
+            ),
         }
     }
 
@@ -59,6 +66,7 @@ impl HealthProbeEndpoints {
             HealthProbeKind::Ready => readiness(&self.monitor),
             HealthProbeKind::InSync => self.in_sync.run(&self.monitor).await,
             HealthProbeKind::SafeToStop => self.safe_to_stop.run(&self.monitor).await,
+            HealthProbeKind::Tiering => self.tiering.run(&self.monitor).await,
         };
         match result {
             Ok(text) => response::text(StatusCode::OK, text),
@@ -70,10 +78,11 @@ impl HealthProbeEndpoints {
 impl PartitionWalkingHealthProbe {
     fn new(
         check: fn(&NodeHealthAndMetricsSource) -> HealthProbeResult,
+        requests_max: usize,
     ) -> PartitionWalkingHealthProbe {
         PartitionWalkingHealthProbe {
             check,
-            queue: HttpBlockingWorkLimiter::new("probes", 1, REQUESTS_MAX),
+            queue: HttpBlockingWorkLimiter::new("probes", 1, requests_max),
             waiting: HttpRequestsSharingResult::default(),
         }
     }

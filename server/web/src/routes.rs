@@ -16,7 +16,7 @@ use crate::probes::{HealthProbeEndpoints, HealthProbeKind};
 use crate::response;
 use crate::scrape::MetricsScrapeEndpoint;
 
-const NOT_FOUND: &str = "This port serves /metrics, /livez, /readyz, /in-sync and /safe-to-stop. \
+const NOT_FOUND: &str = "This port serves /metrics, /livez, /readyz, /tiering, /in-sync and /safe-to-stop. \
                          There is no console on a node that is only a controller, or with \
                          chiplog.console.enable=false.";
 
@@ -63,6 +63,7 @@ impl HttpRequestRouter {
             "/readyz" => Some(HealthProbeKind::Ready),
             "/in-sync" => Some(HealthProbeKind::InSync),
             "/safe-to-stop" => Some(HealthProbeKind::SafeToStop),
+            "/tiering" => Some(HealthProbeKind::Tiering),
             _ => {
                 return match &self.console {
                     Some(console) => {

@@ -95,6 +95,7 @@ fn reading_creates_no_topic() {
     for route in [
         "topic",
         "topic/partitions",
+        "topic/tiering",
         "topic/configs",
         "records",
         "history",

@@ -17,11 +17,14 @@ fn promtool_accepts_the_rules() {
 }
 
 #[test]
-fn alerts_of_the_quorum_fire_at_their_thresholds() {
+fn alerts_of_the_quorum_and_of_tiered_storage_fire_at_their_thresholds() {
     let output = Command::new("promtool")
         .args(["test", "rules"])
         .arg(project_path(
             "tests/operations/monitoring/quorum_alerts.yml",
+        ))
+        .arg(project_path(
+            "tests/operations/monitoring/tiered_alerts.yml",
         ))
         .output()
         .expect("the Debian package prometheus is installed");
@@ -78,7 +81,8 @@ mod long {
         test.expire_a_session();
         test.lose_two_brokers();
         test.stop_the_controller();
-        test.untested.retain(|alert| !alert.starts_with("Kraft"));
+        test.untested
+            .retain(|alert| !alert.starts_with("Kraft") && !alert.starts_with("Tiered"));
         assert_eq!(test.untested, BTreeSet::new());
     }
 

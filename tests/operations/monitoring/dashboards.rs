@@ -11,16 +11,32 @@ use crate::prometheus::{PrometheusTarget, PrometheusTestServer};
 
 /// The dashboard that is empty in a cluster with ZooKeeper.
 const OF_QUORUM: &str = "chiplog-quorum";
+const OF_TIERED_STORAGE: &str = "chiplog-tiered";
 
 #[test]
 fn all_panels_and_variables_have_data_in_each_naming_scheme() {
-    let expressions = expressions_of_dashboards(|uid| uid != OF_QUORUM);
+    let expressions = expressions_of_dashboards(|uid| uid != OF_QUORUM && uid != OF_TIERED_STORAGE);
     assert!(expressions.len() > 50, "{expressions:?}");
     assert_all_have_data(&cluster_after_traffic(&|setup| setup), &expressions);
 }
 
 mod long {
+    use chiplog_tests::node::Target;
+    use chiplog_tests::tiered::{self, Log, Store};
+
     use super::*;
+    use crate::http::with_http_port;
+
+    #[test]
+    fn all_panels_of_tiered_storage_have_data_in_each_naming_scheme() {
+        let expressions = expressions_of_dashboards(|uid| uid == OF_TIERED_STORAGE);
+        assert!(expressions.len() > 10, "{expressions:?}");
+        let store = Store::directory();
+        let cluster =
+            tiered::cluster_of(&store, &[Target::Chiplog; 3], &|_, it| with_http_port(it));
+        Log::create_on(&cluster, "t", &[1, 2]).tier(&cluster[1], 1);
+        assert_all_have_data(&cluster, &expressions);
+    }
 
     #[test]
     fn all_panels_of_the_quorum_have_data_in_each_naming_scheme() {

@@ -18,6 +18,8 @@ use crate::metrics_page::MetricsPage;
 pub const KRAFT_SERIES_HEADING: &str = "KRaft broker";
 /// The table whose series only a KRaft controller has.
 pub const KRAFT_CONTROLLER_SERIES_HEADING: &str = "KRaft controller";
+/// The table whose series only a broker with tiered storage has.
+pub const TIERED_SERIES_HEADING: &str = "Tiered storage";
 /// The cleaner has a low priority, so on a busy machine it may never have run.
 const OF_CLEANER: &str = "chiplog_cleaner_last_success_timestamp_seconds";
 /// A cluster with ZooKeeper has none; `node_metrics/consumer_lag` tests it.
@@ -51,7 +53,12 @@ fn pages_are_well_formed_and_have_all_documented_series() {
     let all = pages.concat();
     assert!(!all.contains("\nchiplog_injected"));
     let mut missing = documented_series(|heading| {
-        ![KRAFT_SERIES_HEADING, KRAFT_CONTROLLER_SERIES_HEADING].contains(&heading)
+        ![
+            KRAFT_SERIES_HEADING,
+            KRAFT_CONTROLLER_SERIES_HEADING,
+            TIERED_SERIES_HEADING,
+        ]
+        .contains(&heading)
     });
     assert!(missing.len() > 100, "{missing:?}");
     missing.retain(|name| !all.contains(&format!("# TYPE {name} ")));
@@ -89,7 +96,7 @@ pub fn documented_series(has_heading: impl Fn(&str) -> bool) -> Vec<String> {
 }
 
 /// What `promtool check metrics` prints, except about the names that Kafka's exporters have chosen.
-fn objections_of_promtool(page: &str) -> Vec<String> {
+pub fn objections_of_promtool(page: &str) -> Vec<String> {
     const ONLY_NAMES_ARE_BAD: i32 = 3;
     let file = tempfile::NamedTempFile::new().expect("a temporary file can be made");
     fs::write(&file, page).expect("writable");

@@ -187,6 +187,54 @@ groups:
           summary: "A certificate of listener {{ $labels.listener }} on {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
           description: "Clients and brokers reject it once it has expired. Replace the key store."
 
+  - name: chiplog-tiered-storage
+    rules:
+      - alert: ChiplogTieredCopyFailing
+        expr: chiplog_tiered_waiting_partitions{reason="error"} > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} cannot copy {{ $value }} partitions to the store"
+          description: "Their segments stay on the disks, which fill. `chiplog health tiering` prints the error. Check the store, its credentials and its address; copying goes on by itself."
+
+      - alert: ChiplogTieredMetadataNotLoaded
+        expr: chiplog_tiered_waiting_partitions{reason="metadata"} > 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} does not know the remote segments of {{ $value }} partitions"
+          description: "They are neither copied nor read from the store. `chiplog health tiering` prints the error. Check that __remote_log_metadata has leaders, and that the broker may read it."
+
+      - alert: ChiplogTieredCopyBehind
+        # It also fires while the old segments of a topic are copied for the first time.
+        expr: chiplog_tiered_copy_lag_seconds > 1800
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has not copied a segment{{ with $labels.topic }} of {{ . }}{{ end }} that is {{ $value | humanizeDuration }} old"
+          description: "`chiplog health tiering` prints the reason. End an open transaction, or raise remote.log.manager.copy.max.bytes.per.second."
+
+      - alert: ChiplogTieredReadsFailing
+        expr: increase({__name__=~"kafka_server_brokertopicmetrics_remotefetcherrors(persec)?(_total)?", topic=""}[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Reads of {{ $labels.instance }} from the store fail"
+          description: "Consumers of old records wait. `chiplog health tiering` prints the error. Check the store, and that no lifecycle rule removes its objects."
+
+      - alert: ChiplogTieredDeletesFailing
+        expr: increase({__name__=~"kafka_server_brokertopicmetrics_remotedeleteerrors(persec)?(_total)?", topic=""}[5m]) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot delete objects in the store"
+          description: "Expired records stay there. The node's log has the error. Check that its credentials may delete objects."
+
   - name: chiplog-consumers
     rules:
       # What is too much depends on the application: change the number, or choose groups by the label.

@@ -56,6 +56,7 @@ impl HttpHealthProbeClient {
             HealthCommandCheckKind::Ready => ("/readyz", "ready"),
             HealthCommandCheckKind::InSync => ("/in-sync", "in sync"),
             HealthCommandCheckKind::SafeToStop => ("/safe-to-stop", "safe to stop"),
+            HealthCommandCheckKind::Tiering => ("/tiering", "tiering"),
         };
         let HealthProbeBaseUrl {
             scheme,

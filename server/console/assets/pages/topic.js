@@ -18,7 +18,7 @@ import {
   status,
 } from "../widgets/figures.js";
 import { historyPlots } from "../widgets/history-plots.js";
-import { emptyState, whenLoaded } from "../widgets/states.js";
+import { banner, emptyState, whenLoaded } from "../widgets/states.js";
 import { listParameters, pagedList } from "../widgets/table.js";
 import { groupList } from "./groups.js";
 import {
@@ -27,6 +27,7 @@ import {
   openDeleteTopic,
   openProduce,
 } from "./topic-forms.js";
+import { tieredPartitions } from "./topic-tiering.js";
 import { topicHealth } from "./topics.js";
 
 /**
@@ -38,9 +39,14 @@ import { topicHealth } from "./topics.js";
 export function topicPage(session, name, tab) {
   const content = whenLoaded(useApi("topic", { topic: name }), (topic) => [
     pageHeader(name, {
-      badges: [topicHealth(topic), topic.isInternal && badge("Internal")],
+      badges: [
+        topicHealth(topic),
+        topic.isInternal && badge("Internal"),
+        topic.tiering && (topic.tiering.error ? badge("Tiering fails", "bad") : badge("Tiered")),
+      ],
       actions: session.canWrite && topicActions(topic),
     }),
+    topic.tiering?.error && banner("bad", sentence(topic.tiering.error)),
     topicFigures(topic),
     tabs(
       [
@@ -51,6 +57,9 @@ export function topicPage(session, name, tab) {
           count: count(topic.partitions),
           content: () => partitions(topic),
         },
+        ...(topic.tiering
+          ? [{ path: "tiering", label: "Tiered storage", content: () => tieredPartitions(name) }]
+          : []),
         {
           path: "groups",
           label: "Groups",
@@ -78,7 +87,7 @@ function topicActions(topic) {
 
 /** @param {TopicDetailJson} topic */
 function topicFigures(topic) {
-  const { minInsyncReplicas, cleanupPolicy, retentionMs, retentionBytes } = topic;
+  const { minInsyncReplicas, cleanupPolicy, retentionMs, retentionBytes, tiering } = topic;
   const deletes = cleanupPolicy?.includes("delete");
   const limits = [
     Number(retentionMs) >= 0 && duration(Number(retentionMs)),
@@ -87,7 +96,14 @@ function topicFigures(topic) {
   const retention = deletes ? limits.filter(Boolean).join(" or ") || "Unlimited" : "Compacted";
   return figureRow([
     { label: "Records", value: count(topic.records), note: "end minus start offsets" },
-    { label: "Size", value: bytes(topic.sizeBytes), note: "of all replicas" },
+    {
+      label: tiering ? "Local size" : "Size",
+      value: bytes(topic.sizeBytes),
+      note: "of all replicas",
+    },
+    ...(tiering
+      ? [{ label: "Remote size", value: bytes(tiering.remoteBytes), note: "in tiered storage" }]
+      : []),
     {
       label: "Replication factor",
       value: topic.replicationFactor,

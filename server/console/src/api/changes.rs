@@ -103,8 +103,8 @@ pub(super) fn create_topic(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<
             // -1 is the broker's default.
             num_partitions: form.partitions.unwrap_or(-1),
             replication_factor: form.replication_factor.unwrap_or(-1),
-            assignments: Vec::new(),
             configs: configs.collect(),
+            ..CreatableTopic::default()
         }],
         timeout_ms: BROKER_TIMEOUT_MS,
         validate_only: false,

@@ -8,7 +8,7 @@ use protocol::error::ErrorCode;
 use protocol::messages::metadata::MetadataResponsePartition;
 use serde_json::{Value, json};
 
-use super::{WebConsoleApiCall, merged};
+use super::{WebConsoleApiCall, merged, tiering};
 use crate::cluster::lag::Lag;
 use crate::cluster::metadata::{WebConsoleTopicMetadata, is_under_replicated, leader_of};
 use crate::cluster::offsets::{EARLIEST, LATEST};
@@ -86,12 +86,15 @@ pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Valu
     let config = |name: &str| configs.iter().find(|it| it.name == name)?.value.as_deref();
     let number = |name: &str| config(name)?.trim().parse::<i64>().ok();
     let may_change = call.caller.check_writes().is_ok();
+    let is_tiered =
+        config("remote.storage.enable").is_some_and(|it| it.trim().eq_ignore_ascii_case("true"));
     let details = json!({
         "id": (!topic.id.is_zero()).then(|| topic.id.to_string()),
         "cleanupPolicy": config("cleanup.policy"),
         "retentionMs": long_as_text(number("retention.ms")),
         "retentionBytes": long_as_text(number("retention.bytes")),
         "minInsyncReplicas": number("min.insync.replicas"),
+        "tiering": is_tiered.then(|| tiering::summary(call, &topic)),
         "can": {
             "read": call.caller.check_records().is_ok() && topic.allows(AclOperation::Read),
             "write": may_change && !topic.is_internal && topic.allows(AclOperation::Write),

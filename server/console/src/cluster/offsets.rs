@@ -14,6 +14,10 @@ use super::{WebConsoleClusterAccessContext, WebConsolePartitionMap};
 pub const EARLIEST: i64 = -2;
 /// The timestamp that stands for the high watermark, or for the last stable offset.
 pub const LATEST: i64 = -1;
+/// The timestamp that stands for the first offset on the leader's disk.
+pub const EARLIEST_LOCAL: i64 = -4;
+/// The timestamp that stands for the last offset in tiered storage.
+pub const LATEST_TIERED: i64 = -5;
 
 impl WebConsoleClusterAccessContext<'_> {
     /// The offsets of all partitions of these topics for a timestamp. An offset is -1 if no record is that

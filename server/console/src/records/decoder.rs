@@ -43,6 +43,7 @@ enum ChosenFormat {
 #[derive(Default)]
 pub struct RecordDecoder {
     internal_topic: Option<InternalTopic>,
+    is_remote_log_metadata: bool,
     /// By [`RecordPart`].
     chosen: [ChosenFormat; 2],
     registry: Option<(Arc<SchemaCache>, Arc<HttpService>)>,
@@ -97,6 +98,8 @@ impl RecordDecoder {
         };
         Ok(RecordDecoder {
             internal_topic: given.text("topic").and_then(InternalTopic::named),
+            is_remote_log_metadata: given.text("topic")
+                == Some(protocol::topic_name::REMOTE_LOG_METADATA),
             chosen: [chosen("keyFormat")?, chosen("valueFormat")?],
             registry: registry.map(|it| (cache.clone(), it)),
             ..RecordDecoder::default()
@@ -141,6 +144,17 @@ impl RecordDecoder {
                             schema: Some(schema),
                             json,
                         })
+                    });
+                decoded.into()
+            }
+            (ChosenFormat::Auto, None)
+                if self.is_remote_log_metadata && part == RecordPart::Value =>
+            {
+                let decoded =
+                    internal::remote_log::json(bytes, bytes_max).map(|(schema, json)| Decoded {
+                        format: "Kafka",
+                        schema: Some(schema.to_owned()),
+                        json,
                     });
                 decoded.into()
             }
