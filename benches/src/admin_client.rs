@@ -2,6 +2,7 @@
 //! offsets, producer ids. It uses one blocking connection with one request at a time.
 
 mod access;
+mod fetch;
 mod leader_map;
 mod leaders;
 mod topics;
@@ -74,6 +75,10 @@ pub enum BenchOffsetSpec {
     Earliest,
     /// The offset of the next record.
     Latest,
+    /// The first offset on the leader's disk.
+    EarliestLocal,
+    /// The last offset in tiered storage, or -1.
+    LatestTiered,
 }
 
 impl BenchTopicWithLeaders {
@@ -261,6 +266,8 @@ impl BenchAdminClient {
         let timestamp = match end {
             BenchOffsetSpec::Earliest => -2,
             BenchOffsetSpec::Latest => -1,
+            BenchOffsetSpec::EarliestLocal => -4,
+            BenchOffsetSpec::LatestTiered => -5,
         };
         let partition = |&partition: &usize| ListOffsetsPartition {
             partition_index: partition as i32,

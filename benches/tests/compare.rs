@@ -8,8 +8,7 @@ use chiplog_tests::paths::{chiplog_command, target_directory};
 use serde_json::Value;
 use tempfile::TempDir;
 
-const SMALL: &str =
-    "--runs 1 --seconds 0.5 --produce-gb 0.02 --rate 2000 --small-rate 1000 --skip-memory-touch";
+const SMALL: &str = "--runs 1 --produce-gb 0.02 --rate 2000 --small-rate 1000 --skip-memory-touch";
 
 /// The directory in which commands run. It is on the file system of the build, since tmpfs counts no writes.
 struct ComparisonDirectory(TempDir);
@@ -30,6 +29,12 @@ impl ComparisonDirectory {
         }
         let chiplog = chiplog_command().canonicalize().expect("it exists");
         command.args(arguments.split(' ')).args(SMALL.split(' '));
+        if !arguments.contains("--seconds") {
+            command.args(["--seconds", "0.5"]);
+        }
+        command
+            .arg("--tiered-peers")
+            .arg(target_directory().join("peers"));
         command.args(["--data-dir", "data", "--json", "all.json", "--chiplog"]);
         let output = command.arg(chiplog).current_dir(self.0.path()).output();
         output.expect("bench-compare starts")
@@ -168,8 +173,49 @@ fn measure_coordinators(side: &str) {
     }
 }
 
+const SMALL_TIERED: &str = "--warmup 0 --tiered-mb 15 --tiered-segment-mib 1 --tiered-consumers 4";
+
+fn catch_up_from_a_directory(side: &str) {
+    let (_, json) = ComparisonDirectory::new().succeed(&format!(
+        "run --scenario tiered-directory --side {side} {SMALL_TIERED}"
+    ));
+    let side = side.replace('-', "_");
+    assert!(
+        median(
+            &json,
+            "tiered-directory",
+            "read from the store / consumed",
+            &side
+        ) >= 1.0
+    );
+}
+
+#[test]
+fn a_consumer_catches_up_from_a_directory() {
+    catch_up_from_a_directory("chiplog");
+}
+
 mod long {
     use super::*;
+
+    #[test]
+    fn kafka_4_serves_a_directory_with_the_plugin() {
+        catch_up_from_a_directory("kafka-4");
+    }
+
+    #[test]
+    fn consumers_and_producers_are_measured_with_s3() {
+        let (_, json) = ComparisonDirectory::new().succeed(&format!(
+            "run --scenario tiered-s3,tiered-consumers,tiered-produce {SMALL_TIERED} --seconds 10 --tiered-s3-nice 0"
+        ));
+        for (scenario, metric) in [
+            ("tiered-s3", "with the delay / directly"),
+            ("tiered-consumers", "resident at most, MiB"),
+            ("tiered-produce", "p99.9 while S3 stalls / without"),
+        ] {
+            assert!(median(&json, scenario, metric, "chiplog") > 0.0);
+        }
+    }
 
     #[test]
     fn kafka_4_takes_a_member_and_commits_transactions() {

@@ -59,6 +59,7 @@ impl BenchAdminClient {
                 replication_factor,
                 assignments: topic.replicas.iter().enumerate().map(assignment).collect(),
                 configs: topic.settings.iter().map(setting).collect(),
+                ..CreatableTopic::default()
             }],
             timeout_ms: RESPONSE_TIMEOUT.as_millis() as i32,
             ..CreateTopicsRequest::default()

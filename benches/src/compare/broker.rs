@@ -24,6 +24,7 @@ const REMOVED_WITHIN: Nanos = Nanos(120_000_000_000);
 const LOOK_AGAIN_AFTER: Nanos = Nanos(50_000_000);
 /// The file with the output of a broker since its last start.
 const OUTPUT: &str = "output.log";
+const SETTINGS: &str = "server.properties";
 /// The settings of a KRaft broker's listeners.
 const KRAFT_LISTENERS: &str = "inter.broker.listener.name=PLAINTEXT\n\
      listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
@@ -91,6 +92,16 @@ pub struct PreparedBenchBroker {
 }
 
 impl PreparedBenchBroker {
+    /// Gives a JVM options that replace those of Kafka's scripts, unless the user has set any.
+    pub fn with_java_options(mut self, options: &str) -> Self {
+        const VARIABLE: &str = "_JAVA_OPTIONS";
+        self.command.env(
+            VARIABLE,
+            std::env::var_os(VARIABLE).unwrap_or(options.into()),
+        );
+        self
+    }
+
     /// Starts the process, and does not wait for it.
     pub fn spawn(mut self, placement: CpuAffinity) -> Result<BenchBroker> {
         let output = self.dir.join(OUTPUT);
@@ -138,6 +149,16 @@ impl BenchBroker {
         self.process =
             BenchChildProcess::start(self.name, &mut self.command, &output, self.placement)?;
         Ok(())
+    }
+
+    /// Stops the broker, and starts it with more lines of `settings`, which replace those of the same keys.
+    pub fn restart(&mut self, settings: &str) -> Result<()> {
+        self.process.stop();
+        let old =
+            fs::read_to_string(self.dir.join(SETTINGS)).context("reading a broker's settings")?;
+        write_settings(&self.dir, old + settings)?;
+        self.spawn_again()?;
+        self.wait_for_response()
     }
 
     /// Waits for the first response after a start.
@@ -326,6 +347,7 @@ fn chiplog(
         format_storage_with(Command::new(binary).arg("storage"), &config)?;
     }
     let mut command = Command::new(binary);
+    launch::tiering::clear_variables(&mut command);
     command.arg("serve").arg("--config").arg(config);
     for setting in settings {
         command.arg("--override").arg(setting);
@@ -367,7 +389,7 @@ fn kafka(
 
 /// Writes the configuration of a server to `dir`, and returns its path.
 pub fn write_settings(dir: &Path, settings: String) -> Result<PathBuf> {
-    let path = dir.join("server.properties");
+    let path = dir.join(SETTINGS);
     fs::write(&path, settings).context(format!("writing {}", path.display()))?;
     Ok(path)
 }

@@ -131,10 +131,9 @@ impl BenchChildProcess {
             let _ = kill_process(Pid::from_child(&self.child), signal);
         }
     }
-}
 
-impl Drop for BenchChildProcess {
-    fn drop(&mut self) {
+    /// Ends the process, and waits for it.
+    pub fn stop(&mut self) {
         self.signal(Signal::TERM);
         let deadline = Nanos::now().plus(END_WITHIN);
         while let Ok(None) = self.child.try_wait() {
@@ -145,6 +144,12 @@ impl Drop for BenchChildProcess {
             }
             LOOK_AGAIN_AFTER.pause();
         }
+    }
+}
+
+impl Drop for BenchChildProcess {
+    fn drop(&mut self) {
+        self.stop();
     }
 }
 

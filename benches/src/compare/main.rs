@@ -34,9 +34,11 @@ mod quorum_fail_over;
 mod replicated_workloads;
 mod scenario;
 mod scenario_runner;
+mod scrape;
 mod secured_server;
 mod shard_threads;
 mod summary;
+mod tiered;
 mod workloads;
 mod zookeeper;
 

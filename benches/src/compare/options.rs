@@ -9,6 +9,7 @@ use crate::broker::BenchBrokerBinaryAndSettings;
 use crate::child_process::CpuAffinity;
 use crate::kafka_process::{KafkaMajorVersion, KafkaReleaseJars};
 use crate::scenario::BenchScenario;
+use crate::tiered::TieredOptions;
 
 /// The default of `--warmup-max`.
 const WARMUP_SECONDS_MAX: f64 = 180.0;
@@ -52,7 +53,7 @@ pub struct BrokerComparisonBenchOptions {
     /// GB of values that each produce-max run sends and each consume run reads.
     #[arg(long, default_value_t = 3.0)]
     pub produce_gb: f64,
-    /// Duration of small, open-loop, transactions and queue runs in seconds.
+    /// Duration of small, open-loop, transactions, queue and tiered-produce runs in seconds.
     #[arg(long, default_value_t = 10.0)]
     pub seconds: f64,
     /// Duration of the warm-up in seconds, for each load and broker.
@@ -61,7 +62,7 @@ pub struct BrokerComparisonBenchOptions {
     /// Seconds after which a JVM's warm-up for a scenario ends although its cost is not steady; 180 in run, else 600.
     #[arg(long)]
     pub warmup_max: Option<f64>,
-    /// Records per second in open-loop runs.
+    /// Records per second in open-loop and tiered-produce runs.
     #[arg(long, default_value_t = 50_000)]
     pub rate: u64,
     /// Total records per second in small-paced runs.
@@ -136,6 +137,8 @@ pub struct BrokerComparisonBenchOptions {
     /// Number of replicas in scrape runs.
     #[arg(long, default_value_t = 10_000)]
     pub scraped_replicas: u32,
+    #[command(flatten)]
+    pub tiered: TieredOptions,
     /// Run servers only on core 0, and the load generator only on core 1.
     #[arg(long)]
     pub pin: bool,
@@ -240,12 +243,19 @@ impl BrokerComparisonBenchOptions {
         if self.wants(BenchScenario::LargeGroup) && self.cluster_partitions <= self.group_members {
             return unusable("--cluster-partitions must exceed --group-members".to_owned());
         }
-        // The scenarios of monitoring have only chiplog, whatever the sides are.
-        let has_kafka = |it| {
-            !matches!(
-                it,
-                BenchScenario::Counting | BenchScenario::Scrape | BenchScenario::Shards
-            )
+        if self.wants_any(BenchScenario::needs_s3) {
+            self.tiered.weed()?;
+        }
+        if self.wants(BenchScenario::TieredDirectory) && self.sides().any(|it| it.is_kafka()) {
+            self.tiered.plugin()?;
+        }
+        // These scenarios have only chiplog, whatever the sides are.
+        let has_kafka = |it: BenchScenario| {
+            !it.needs_s3()
+                && !matches!(
+                    it,
+                    BenchScenario::Counting | BenchScenario::Scrape | BenchScenario::Shards
+                )
         };
         for side in self.broker_sides() {
             if !side.is_kafka() || self.wants_any(has_kafka) {

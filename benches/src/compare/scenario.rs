@@ -57,6 +57,14 @@ pub enum BenchScenario {
     Transactions,
     /// Share consumers of Java's client accept records that arrive at a fixed rate; not run by default.
     Queue,
+    /// A consumer of chiplog catches up from S3, directly and behind a proxy that adds a delay; not run by default.
+    TieredS3,
+    /// Many such consumers at different offsets, and the node's memory; not run by default.
+    TieredConsumers,
+    /// A consumer catches up from a store in a directory; not run by default.
+    TieredDirectory,
+    /// open-loop at chiplog without tiering, while segments are copied, and while the store stalls; not run by default.
+    TieredProduce,
     /// With franz-go: 200 MB/s for a minute, while segments of 256 MiB roll and retention deletes.
     Steady,
     /// With franz-go: 20,000 keyed records/s over 48 partitions, with a consumer at the tail.
@@ -126,6 +134,14 @@ impl BenchScenario {
         matches!(self, Self::LargeGroup | Self::Transactions | Self::Queue)
     }
 
+    /// Whether it needs an S3 server. Only chiplog takes part.
+    pub fn needs_s3(self) -> bool {
+        matches!(
+            self,
+            Self::TieredS3 | Self::TieredConsumers | Self::TieredProduce
+        )
+    }
+
     /// Whether it runs clusters of three brokers.
     pub fn has_clusters(self) -> bool {
         self.is_replicated()
@@ -190,6 +206,10 @@ impl BenchScenario {
             Self::LargeGroup => "large-group",
             Self::Transactions => "transactions",
             Self::Queue => "queue",
+            Self::TieredS3 => "tiered-s3",
+            Self::TieredConsumers => "tiered-consumers",
+            Self::TieredDirectory => "tiered-directory",
+            Self::TieredProduce => "tiered-produce",
             Self::Steady => "steady",
             Self::SteadyMixed => "steady-mixed",
             Self::Keyed => "keyed",

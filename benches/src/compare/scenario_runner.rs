@@ -11,6 +11,7 @@ mod queue;
 mod security;
 mod shards;
 mod sustained;
+mod tiered;
 mod warm_up;
 
 use std::cell::RefCell;
@@ -30,7 +31,7 @@ use crate::machine::MachineDescription;
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::scenario::BenchScenario::{
     self, Cleaning, Consume, Counting, GroupCommit, OpenLoop, ProduceMax, Queue, Scrape, Shards,
-    Small, SmallPaced, Startup, Sustained, SystemCalls,
+    Small, SmallPaced, Startup, Sustained, SystemCalls, TieredDirectory,
 };
 use crate::summary::{AllBenchRunMetrics, BenchSummaryTableRow};
 use crate::workloads::{self, GroupCommitBenchWorkload, NamedMetrics};
@@ -133,6 +134,7 @@ impl BenchScenarioRunner<'_> {
         }
         self.single_nodes()?;
         self.production()?;
+        self.tiered()?;
         // Last, because the disk may be busy with its deletions for a while.
         if self.options.wants(Sustained) {
             self.sustained()?;
@@ -142,12 +144,13 @@ impl BenchScenarioRunner<'_> {
 
     /// Runs the scenarios that share one broker for each side.
     fn single_nodes(&mut self) -> Result<()> {
-        let with_own_brokers = [Startup, Sustained, Counting, Scrape];
+        let with_own_brokers = [Startup, Sustained, Counting, Scrape, TieredDirectory];
         let shares_brokers = |it: BenchScenario| {
             !with_own_brokers.contains(&it)
                 && !it.has_clusters()
                 && !it.is_of_security()
                 && !it.needs_kafka_4()
+                && !it.needs_s3()
                 && !it.is_of_production()
         };
         if !self.options.wants_any(shares_brokers) {

@@ -1,7 +1,6 @@
 //! The scenarios that measure what chiplog's metrics cost: counting, and a scrape of many replicas.
 
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use benches::admin_client::BenchTopicSpec;
@@ -15,6 +14,7 @@ use crate::broker::{BenchBrokerExtraConfig, free_address};
 use crate::compared_server::BenchServerUnderTest;
 use crate::options::BrokerComparisonBenchParticipant::{Baseline, Chiplog};
 use crate::scenario::BenchScenario::{Counting, ProduceMax, Scrape, Small, SmallPaced};
+use crate::scrape::scrape;
 use crate::workloads::{self, NamedMetrics, p99_ms};
 
 const PARTITIONS_PER_TOPIC: u32 = 100;
@@ -22,7 +22,6 @@ const PARTITIONS_PER_TOPIC: u32 = 100;
 const SCRAPE_INTERVAL: Duration = Duration::from_secs(1);
 /// Each second of produce-max writes more than a GB at each broker.
 const LARGE_SECONDS_MAX: f64 = 1.0;
-const SCRAPE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The start of a sample that each replica has.
 const SAMPLE_OF_A_REPLICA: &str = "kafka_log_log_size{";
 
@@ -164,26 +163,4 @@ fn require_all_replicas(http: SocketAddr, replicas: u32) -> Result<usize> {
         )));
     }
     Ok(response.len())
-}
-
-/// Returns the whole response to a request for the metrics.
-fn scrape(http: SocketAddr, encoding: &str) -> Result<Vec<u8>> {
-    let mut response = Vec::new();
-    let mut exchange = || {
-        let mut socket = TcpStream::connect(http)?;
-        socket.set_read_timeout(Some(SCRAPE_TIMEOUT))?;
-        let head = format!(
-            "GET /metrics HTTP/1.1\r\nHost: {http}\r\nAccept-Encoding: {encoding}\r\nConnection: close\r\n\r\n"
-        );
-        socket.write_all(head.as_bytes())?;
-        socket.read_to_end(&mut response)
-    };
-    exchange().context(format!("scraping {http}"))?;
-    if !response.starts_with(b"HTTP/1.1 200") {
-        let response = String::from_utf8_lossy(&response);
-        return Err(BenchError::Unusable(format!(
-            "a scrape failed: {response:?}"
-        )));
-    }
-    Ok(response)
 }

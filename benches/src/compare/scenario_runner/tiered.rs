@@ -1,0 +1,228 @@
+//! The scenarios of tiered storage: catching up from S3 and from a directory, and producers beside uploads.
+
+use std::cell::RefCell;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use benches::admin_client::BenchOffsetSpec;
+use benches::latency::LatencyPercentiles;
+use benches::{BenchError, IoErrorContextExt, Result};
+use launch::http_proxy::Fault;
+
+use super::BenchScenarioRunner;
+use crate::options::BrokerComparisonBenchParticipant::Chiplog;
+use crate::scenario::BenchScenario::{
+    OpenLoop, TieredConsumers, TieredDirectory, TieredProduce, TieredS3,
+};
+use crate::tiered::node::TieredNode;
+use crate::tiered::s3::S3;
+use crate::tiered::topic::TieredTopic;
+use crate::workloads::{self, NamedMetrics, RECORD_BYTES};
+
+const AMPLIFICATION: &str = "read from the store / consumed";
+const RESIDENT: &str = "resident at most, MiB";
+
+/// The store beside which producers are measured.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Store {
+    None,
+    S3,
+    Directory,
+    Stalled,
+}
+
+/// The result of one such turn.
+struct Turn {
+    latency: LatencyPercentiles,
+    copied_percent: f64,
+}
+
+impl BenchScenarioRunner<'_> {
+    pub(super) fn tiered(&mut self) -> Result<()> {
+        if self.options.wants(TieredProduce) {
+            self.produce_beside_stores()?;
+        }
+        if self.options.wants(TieredS3) || self.options.wants(TieredConsumers) {
+            self.catch_up_from_s3()?;
+        }
+        if self.options.wants(TieredDirectory) {
+            self.catch_up_from_directories()?;
+        }
+        Ok(())
+    }
+
+    fn catch_up_from_s3(&mut self) -> Result<()> {
+        let (options, sizes) = (self.options, &self.options.tiered);
+        let s3 = S3::start(sizes, &self.dir, 0)?;
+        s3.proxy
+            .set_latency(Duration::from_millis(sizes.delay_ms.into()));
+        let mut topic = TieredTopic::fill(
+            TieredNode::start(Chiplog, options, &self.dir, s3.direct())?,
+            sizes,
+        )?;
+        let mut catch_up = |runner: &Self, store, consumers| {
+            runner.settle(u64::from(sizes.cache_mib) << 21);
+            topic.node.store = store;
+            topic.catch_up(consumers)
+        };
+        for run in (0..options.runs).filter(|_| options.wants(TieredS3)) {
+            let direct_first = run
+                .is_multiple_of(2)
+                .then(|| catch_up(self, s3.direct(), 1));
+            let delayed = catch_up(self, s3.proxied(), 1)?;
+            let direct = direct_first.unwrap_or_else(|| catch_up(self, s3.direct(), 1))?;
+            let figures = vec![
+                ("MB/s directly", direct.mb_per_second),
+                ("MB/s with the delay", delayed.mb_per_second),
+                (
+                    "with the delay / directly",
+                    delayed.mb_per_second / direct.mb_per_second,
+                ),
+                ("broker CPU-s/GB", delayed.broker.cpu_seconds_per_gb),
+                (AMPLIFICATION, delayed.amplification),
+                (RESIDENT, delayed.broker.rss_peak_mib),
+            ];
+            self.keep(TieredS3, Chiplog, run, figures);
+        }
+        for run in (0..options.runs).filter(|_| options.wants(TieredConsumers)) {
+            let all = catch_up(self, s3.proxied(), sizes.consumers as usize)?;
+            let figures = vec![
+                (RESIDENT, all.broker.rss_peak_mib),
+                ("MB/s", all.mb_per_second),
+                ("longest wait of a consumer, s", all.silence.seconds()),
+                (AMPLIFICATION, all.amplification),
+            ];
+            self.keep(TieredConsumers, Chiplog, run, figures);
+        }
+        topic.node.broker.remove()
+    }
+
+    fn catch_up_from_directories(&mut self) -> Result<()> {
+        let (options, mut topics) = (self.options, Vec::new());
+        let round = |runner: &Self, topic: &RefCell<TieredTopic>| -> Result<NamedMetrics> {
+            runner.settle(u64::from(options.tiered.cache_mib) << 21);
+            let read = topic.borrow_mut().catch_up(1)?;
+            Ok(vec![
+                ("broker CPU-s/GB", read.broker.cpu_seconds_per_gb),
+                ("MB/s", read.mb_per_second),
+                (AMPLIFICATION, read.amplification),
+            ])
+        };
+        for side in options.broker_sides() {
+            let store = directory_store(&self.dir.join(side.name()))?;
+            let node = TieredNode::start(side, options, &self.dir, store)?;
+            let pid = node.broker.pid();
+            let topic = RefCell::new(TieredTopic::fill(node, &options.tiered)?);
+            // This loads the objects into the page cache.
+            round(self, &topic)?;
+            self.warm_up_jvms(TieredDirectory, side, &[pid], |_| round(self, &topic))?;
+            topics.push((side, topic));
+        }
+        for run in 0..options.runs {
+            for (side, topic) in &topics {
+                let figures = round(self, topic)?;
+                self.keep(TieredDirectory, *side, run, figures);
+            }
+        }
+        topics
+            .into_iter()
+            .try_for_each(|(_, topic)| topic.into_inner().node.broker.remove())
+    }
+
+    fn produce_beside_stores(&mut self) -> Result<()> {
+        const STORES: [Store; 4] = [Store::None, Store::S3, Store::Directory, Store::Stalled];
+        let server = S3::start(&self.options.tiered, &self.dir, self.options.tiered.s3_nice)?;
+        for run in 0..self.options.runs {
+            let mut turns = STORES.map(|_| None);
+            for at in (0..STORES.len()).map(|it| (it + run) % STORES.len()) {
+                turns[at] = Some(self.produce_beside(STORES[at], &server)?);
+            }
+            let [none, s3, directory, stalled] = turns.map(|it| it.expect("each has its turn"));
+            let p99 = |it: &Turn| it.latency.p99_ns.millis();
+            let tail = |it: &Turn| it.latency.p99_9_ns.millis();
+            let figures = vec![
+                ("p99 without tiering, ms", p99(&none)),
+                ("p99 copying to S3, ms", p99(&s3)),
+                ("p99 copying to a directory, ms", p99(&directory)),
+                ("p99 while S3 stalls, ms", p99(&stalled)),
+                ("p99.9 without tiering, ms", tail(&none)),
+                ("p99.9 copying to S3, ms", tail(&s3)),
+                ("p99.9 copying to a directory, ms", tail(&directory)),
+                ("p99.9 while S3 stalls, ms", tail(&stalled)),
+                ("p99.9 copying to S3 / without", tail(&s3) / tail(&none)),
+                (
+                    "p99.9 copying to a directory / without",
+                    tail(&directory) / tail(&none),
+                ),
+                (
+                    "p99.9 while S3 stalls / without",
+                    tail(&stalled) / tail(&none),
+                ),
+                ("copied to S3 meanwhile, %", s3.copied_percent),
+                (
+                    "copied to the directory meanwhile, %",
+                    directory.copied_percent,
+                ),
+            ];
+            self.keep(TieredProduce, Chiplog, run, figures);
+        }
+        Ok(())
+    }
+
+    /// Sends open-loop to a new node, whose retention keeps one segment on the disk.
+    fn produce_beside(&self, store: Store, s3: &S3) -> Result<Turn> {
+        let (options, bytes) = (self.options, self.options.tiered.segment_bytes());
+        let mut load = workloads::load(OpenLoop, options, options.seconds);
+        load.topic_config = match store {
+            Store::None => vec![format!("retention.bytes={bytes}")],
+            _ => vec![
+                "remote.storage.enable=true".to_owned(),
+                format!("local.retention.bytes={bytes}"),
+            ],
+        };
+        load.topic_config.push(format!("segment.bytes={bytes}"));
+        let settings = match store {
+            Store::None => String::new(),
+            Store::S3 => s3.direct(),
+            Store::Directory => directory_store(&self.dir.join(Chiplog.name()))?,
+            Store::Stalled => s3.proxied(),
+        };
+        s3.proxy.fail_all(Fault::Stall);
+        let node = TieredNode::start(Chiplog, options, &self.dir, settings)?;
+        self.settle((options.rate as f64 * options.seconds) as u64 * 3 * RECORD_BYTES as u64);
+        let latency = node.produce(load)?.latency_from_intended;
+        let copied: i64 = node
+            .offsets(BenchOffsetSpec::LatestTiered)?
+            .iter()
+            .map(|last| last + 1)
+            .sum();
+        let records: i64 = node.offsets(BenchOffsetSpec::Latest)?.iter().sum();
+        node.broker.remove()?;
+        s3.proxy.discard_and_repair();
+        let has_uploaded = match store {
+            Store::None => true,
+            Store::S3 | Store::Directory => copied > 0,
+            Store::Stalled => s3
+                .proxy
+                .take_requests()
+                .iter()
+                .any(|it| it.target.contains(".log")),
+        };
+        if !has_uploaded {
+            let text = "no segment was uploaded during the run: raise --seconds, or lower --tiered-segment-mib or --tiered-s3-nice";
+            return Err(BenchError::Unusable(text.to_owned()));
+        }
+        Ok(Turn {
+            latency: latency.expect("the load has a rate"),
+            copied_percent: 100.0 * copied as f64 / records as f64,
+        })
+    }
+}
+
+/// Creates a store that is removed with the broker in `dir`, and returns its settings.
+fn directory_store(dir: &Path) -> Result<String> {
+    let root = dir.join("store");
+    fs::create_dir_all(&root).context(format!("creating {}", root.display()))?;
+    Ok(launch::tiering::directory(&root))
+}

@@ -1,0 +1,50 @@
+//! An S3 server with one bucket, and a proxy in front of it.
+
+use std::path::Path;
+use std::thread;
+
+use benches::{IoErrorContextExt, Result};
+use launch::http_proxy::HttpProxy;
+use launch::seaweedfs::SeaweedFs;
+
+use super::TieredOptions;
+use crate::broker::free_address;
+
+const BUCKET: &str = "bench";
+
+/// The server ends, and its data are deleted, when this is dropped.
+pub struct S3 {
+    pub proxy: HttpProxy,
+    server: SeaweedFs,
+}
+
+impl S3 {
+    pub fn start(options: &TieredOptions, dir: &Path, nice: u8) -> Result<S3> {
+        let (program, mut ports) = (options.weed()?, [0; 8]);
+        for port in &mut ports {
+            *port = free_address()?.port();
+        }
+        // A process inherits the priority of the thread that starts it.
+        let start = || {
+            let own = rustix::process::getpriority_process(None)?;
+            rustix::process::setpriority_process(None, own + i32::from(nice))?;
+            SeaweedFs::start(&program, &dir.join("s3"), ports)
+        };
+        let server =
+            thread::scope(|scope| scope.spawn(start).join().expect("the start does not panic"));
+        let server = server.context("starting SeaweedFS")?;
+        server.create_bucket(BUCKET).context("creating a bucket")?;
+        let proxy = HttpProxy::to(server.port()).context("starting the proxy")?;
+        Ok(S3 { proxy, server })
+    }
+
+    /// The settings of a broker that connects to the server.
+    pub fn direct(&self) -> String {
+        launch::tiering::s3(self.server.port(), BUCKET)
+    }
+
+    /// The settings of one that connects to the proxy.
+    pub fn proxied(&self) -> String {
+        launch::tiering::s3(self.proxy.port(), BUCKET)
+    }
+}
