@@ -13,6 +13,14 @@ use crate::record::{MetadataRecord, ProducerIdsRecord};
 /// The number of ids in a block.
 pub const BLOCK_SIZE: i64 = 1000;
 
+/// A restore skips this many ids, since the former cluster had producers of which the bucket has no record.
+pub const RESTORE_GAP: i64 = 1_000_000_000;
+
+/// Whether a topic was restored since the block of `id` was allocated. Its log may know another producer by that id.
+pub fn precedes_restore(image: &MetadataImage, id: i64) -> bool {
+    image.next_producer_id().0.saturating_sub(id) >= RESTORE_GAP
+}
+
 /// Allocates the next block to a broker.
 pub fn next_block(
     image: &MetadataImage,

@@ -5,6 +5,7 @@ pub mod create;
 pub mod create_partitions;
 pub mod delete;
 pub mod internal;
+pub mod restore;
 #[cfg(test)]
 mod tests;
 mod zk_assignment;

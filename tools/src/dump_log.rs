@@ -25,6 +25,8 @@ mod transaction_decoder;
 mod transaction_index;
 
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
+use crate::tiered::bucket::Bucket;
+use crate::tool_error::ToolError;
 use client::terminal;
 use std::fs;
 use std::io::{BufWriter, Write};
@@ -87,6 +89,13 @@ pub struct DumpLogOptions {
     /// Decode records as those of __share_group_state.
     #[arg(long)]
     share_group_state_decoder: bool,
+    /// Decode records as those of __remote_log_metadata.
+    #[arg(long)]
+    remote_log_metadata_decoder: bool,
+    /// A broker's properties file. The files are then keys of .log or .indexes objects in its tiered storage, as
+    /// `chiplog tiered list` prints them. Not in Kafka's tool.
+    #[arg(long, value_name = "FILE")]
+    store_config: Option<PathBuf>,
     /// Go on after damage in a segment, print which bytes and offsets are lost, and then exit with 2. A directory stands
     /// for its segments. Not in Kafka's tool.
     #[arg(long, conflicts_with = "max_bytes")]
@@ -100,6 +109,7 @@ impl DumpLogOptions {
             || self.transaction_log_decoder
             || self.cluster_metadata_decoder
             || self.share_group_state_decoder
+            || self.remote_log_metadata_decoder
             || self.key_decoder_class.is_some()
             || self.value_decoder_class.is_some()
     }
@@ -113,6 +123,8 @@ impl DumpLogOptions {
             DumpLogRecordDecoder::Metadata
         } else if self.share_group_state_decoder {
             DumpLogRecordDecoder::ShareState
+        } else if self.remote_log_metadata_decoder {
+            DumpLogRecordDecoder::RemoteLog
         } else {
             let value = self.value_decoder_class.as_deref();
             let value = decoder::by_class(value.unwrap_or(STRING_DECODER), out)?;
@@ -169,9 +181,37 @@ fn dump_all(
     errors: &mut dyn Write,
     mismatches: &mut DumpLogIndexAndOffsetMismatches,
 ) -> DumpResult {
+    let Some(config) = &options.store_config else {
+        return dump_files(&options.files, options, out, errors, mismatches);
+    };
+    let failed =
+        |error: ToolError| DumpLogFatalError::new("java.io.IOException", error.to_string());
+    let bucket = Bucket::open(config).map_err(failed)?;
+    for key in &options.files {
+        for segment in bucket.segments_at(key).map_err(failed)? {
+            writeln!(out, "Downloading {}", segment.stem)?;
+            let copy = bucket.download(&segment).map_err(failed)?;
+            let files = match key.ends_with(".indexes") {
+                true => &copy.indexes[..],
+                false => std::slice::from_ref(&copy.log),
+            };
+            let files = Vec::from_iter(files.iter().map(|it| it.display().to_string()));
+            dump_files(&files, options, out, errors, mismatches)?;
+        }
+    }
+    Ok(())
+}
+
+fn dump_files(
+    files: &[String],
+    options: &DumpLogOptions,
+    out: &mut dyn Write,
+    errors: &mut dyn Write,
+    mismatches: &mut DumpLogIndexAndOffsetMismatches,
+) -> DumpResult {
     // A file that cannot be read is reported when it is its turn.
     let size = |name: &String| fs::metadata(name).map_or(0, |file| file.len());
-    let sizes: Vec<u64> = options.files.iter().map(size).collect();
+    let sizes: Vec<u64> = files.iter().map(size).collect();
     let total = sizes.iter().fold(0, |sum, size| size.saturating_add(sum));
     let mut done = 0u64;
     let log_options = SegmentDumpOptions {
@@ -182,7 +222,7 @@ fn dump_all(
         bytes_max: options.max_bytes.max(0) as u64,
         is_limited: options.max_bytes != i32::MAX,
     };
-    for (name, size) in options.files.iter().zip(sizes) {
+    for (name, size) in files.iter().zip(sizes) {
         log_options.progress.set_position(done);
         done = done.saturating_add(size);
         let path = as_java_prints(name);

@@ -34,7 +34,8 @@ pub struct GetOffsetsCommandOptions {
     #[arg(long, value_name = "partition ids")]
     partitions: Option<String>,
     /// Which offset: a timestamp in milliseconds for the first record not older, or -1 or latest,
-    /// -2 or earliest, -3 or max-timestamp, -4 or earliest-local, -5 or latest-tiered.
+    /// -2 or earliest, -3 or max-timestamp, -4 or earliest-local, -5 or latest-tiered, -6 or
+    /// earliest-pending-upload.
     #[arg(long, default_value = "latest", allow_hyphen_values = true)]
     time: String,
     /// Leave internal topics out.
@@ -116,11 +117,7 @@ fn offset_spec(text: &str) -> ToolResult<OffsetSpec> {
         "max-timestamp" | "-3" => OffsetSpec::MaxTimestamp,
         "earliest-local" | "-4" => OffsetSpec::EarliestLocal,
         "latest-tiered" | "-5" => OffsetSpec::LatestTiered,
-        "earliest-pending-upload" | "-6" => {
-            return Err(ToolError::message(
-                "earliest-pending-upload is not supported: it needs tiered storage and Kafka's own tool",
-            ));
-        }
+        "earliest-pending-upload" | "-6" => OffsetSpec::EarliestPendingUpload,
         number => OffsetSpec::Timestamp(number.parse().map_err(|_| {
             ToolError::message(format!(
                 "Malformed time argument {number}. Please use -1 or latest / -2 or earliest / \

@@ -147,7 +147,10 @@ impl GroupKind {
     fn fail(self, failure: &ToolError, code: ExitCode, out: &mut dyn Write) -> ExitCode {
         let cause = match failure {
             _ if failure.is_broken_pipe() => return ExitCode::FAILURE,
-            ToolError::Usage(_) | ToolError::Incomplete | ToolError::Output(_) => {
+            ToolError::Usage(_)
+            | ToolError::Incomplete
+            | ToolError::Output(_)
+            | ToolError::Store(_) => {
                 note!("{failure}");
                 return ExitCode::FAILURE;
             }

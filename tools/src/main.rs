@@ -39,6 +39,7 @@ mod share_groups;
 mod storage;
 mod streams_groups;
 mod table;
+mod tiered;
 mod tool_error;
 mod topic_filter;
 mod topics;
@@ -99,6 +100,9 @@ enum TopLevelSubcommand {
     /// Verify, compare and repair the files of logs.
     #[command(subcommand)]
     Segments(segments::Command),
+    /// Restore topics from the bucket of tiered storage, list it, or compare it with a cluster.
+    #[command(subcommand)]
+    Tiered(tiered::Command),
     /// Create, list, describe, alter and delete topics, as kafka-topics does.
     Topics(Box<topics::TopicCommandOptions>),
     /// Print offsets of partitions, as kafka-get-offsets does.
@@ -212,6 +216,7 @@ fn main() -> ExitCode {
         TopLevelSubcommand::ManPages(options) => man_pages::run::<TopLevelCliArgs>(&options),
         TopLevelSubcommand::DumpLog(options) => dump_log::run(&options),
         TopLevelSubcommand::Segments(command) => segments::run(&command),
+        TopLevelSubcommand::Tiered(command) => tiered::run(&command),
         TopLevelSubcommand::Topics(options) => topics::run(&options),
         TopLevelSubcommand::GetOffsets(options) => get_offsets::run(&options),
         TopLevelSubcommand::Configs(options) => configs::run(&options),

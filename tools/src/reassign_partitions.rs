@@ -119,7 +119,10 @@ pub fn run(options: &ReassignPartitionsCommandOptions) -> ExitCode {
     };
     exit_code(act(options, out), |failure| {
         let text = match &failure {
-            ToolError::Usage(_) | ToolError::Incomplete | ToolError::Output(_) => {
+            ToolError::Usage(_)
+            | ToolError::Incomplete
+            | ToolError::Output(_)
+            | ToolError::Store(_) => {
                 return note!("{failure}");
             }
             ToolError::Terse(text) => text.clone(),

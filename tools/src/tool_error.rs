@@ -28,6 +28,9 @@ pub enum ToolError {
     /// A request to the cluster failed.
     #[error("{0}")]
     Client(#[from] client::ToolClientError),
+    /// A request to the store of tiered storage failed.
+    #[error("{0}")]
+    Store(#[from] remote::Error),
     /// The tool has done what it could, and has named what it lacks.
     #[error("ERROR The result is incomplete, because a part of the cluster is not available.")]
     Incomplete,

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, ProducerId, Uuid};
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerId, Uuid};
 
 use super::brokers::DIRECTORY_MIGRATING;
 use super::{
@@ -251,6 +251,7 @@ impl MetadataImage {
             unclean: broker_ids(&record.chiplog_unclean),
             elr: listed(&record.eligible_leader_replicas),
             last_eligible_leaders: listed(&record.last_known_elr),
+            restored_end: Some(Offset(record.chiplog_restored_end)).filter(|it| it.0 > 0),
         };
         let index = PartitionIndex(record.partition_id);
         self.put_partition(record.topic_id, index, partition)
@@ -340,6 +341,16 @@ impl MetadataImage {
         let removed = Arc::make_mut(&mut self.topics)
             .remove(id)
             .ok_or(MetadataRecordReplayError::UnknownTopic(id))?;
+        if crate::tiered::is_tiered(self, &removed.name)
+            || crate::tiered::deletes_remote_records(self, &removed.name)
+        {
+            const REMEMBERED_MAX: usize = 10_000;
+            let ids = Arc::make_mut(&mut self.removed_tiered_topics);
+            if ids.len() == REMEMBERED_MAX {
+                ids.pop_front();
+            }
+            ids.push_back(id);
+        }
         let resource = (ConfigResourceType::Topic, removed.name.to_string());
         if self.configs.contains_key(&resource) {
             Arc::make_mut(&mut self.configs).remove(&resource);

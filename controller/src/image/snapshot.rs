@@ -96,5 +96,6 @@ pub(crate) fn partition_record(
         last_known_elr: unless_empty(&partition.last_eligible_leaders),
         chiplog_eligible: unless_empty(&partition.eligible_leaders),
         chiplog_unclean: raw_ids(&partition.unclean),
+        chiplog_restored_end: partition.restored_end.map_or(0, |it| it.0),
     })
 }

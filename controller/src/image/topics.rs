@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub use protocol::ids::PartitionEpoch;
-use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, Uuid};
+use protocol::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
 use protocol::topic_name;
 
 use super::{CopyOnWriteSortedMap, DIRECTORY_LOST};
@@ -60,6 +60,8 @@ pub struct PartitionImage {
     pub elr: Vec<BrokerId>,
     /// Kafka's `LastKnownElr`. Despite that name it holds the last leader of a partition that has none.
     pub last_eligible_leaders: Vec<BrokerId>,
+    /// The end of the records in the bucket from which the partition was restored.
+    pub restored_end: Option<Offset>,
 }
 
 impl PartitionImage {

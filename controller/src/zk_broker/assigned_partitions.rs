@@ -74,6 +74,7 @@ fn assigned_partition(state: &LeaderAndIsrPartitionState<'_>) -> ReceivedLeaderA
             unclean: Vec::new(),
             elr: Vec::new(),
             last_eligible_leaders: Vec::new(),
+            restored_end: None,
         },
         is_new: state.is_new,
     }

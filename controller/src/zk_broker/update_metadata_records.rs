@@ -216,6 +216,7 @@ fn published(state: &UpdateMetadataPartitionState<'_>) -> Option<PartitionImage>
         unclean: Vec::new(),
         elr: Vec::new(),
         last_eligible_leaders: Vec::new(),
+        restored_end: None,
     })
 }
 

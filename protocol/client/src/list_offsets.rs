@@ -28,6 +28,8 @@ pub enum OffsetSpec {
     EarliestLocal,
     /// The last offset in remote storage.
     LatestTiered,
+    /// The first offset that is not in remote storage yet.
+    EarliestPendingUpload,
     /// The first offset with this timestamp in milliseconds, or a later one.
     Timestamp(i64),
 }
@@ -40,6 +42,7 @@ impl OffsetSpec {
             OffsetSpec::MaxTimestamp => -3,
             OffsetSpec::EarliestLocal => -4,
             OffsetSpec::LatestTiered => -5,
+            OffsetSpec::EarliestPendingUpload => -6,
             OffsetSpec::Timestamp(millis) => millis,
         }
     }
@@ -51,6 +54,7 @@ impl OffsetSpec {
             OffsetSpec::MaxTimestamp => 7,
             OffsetSpec::EarliestLocal => 8,
             OffsetSpec::LatestTiered => 9,
+            OffsetSpec::EarliestPendingUpload => 11,
         }
     }
 }

@@ -152,7 +152,7 @@ exchanges! {
     leave_group::LeaveGroupRequest<'_> => LeaveGroupResponse<'static>, LeaveGroup, 0..=2;
     list_client_metrics_resources::ListClientMetricsResourcesRequest => ListClientMetricsResourcesResponse<'static>, ListClientMetricsResources, 0..=0;
     list_groups::ListGroupsRequest<'_> => ListGroupsResponse<'static>, ListGroups, 0..=5;
-    list_offsets::ListOffsetsRequest<'_> => ListOffsetsResponse<'static>, ListOffsets, 1..=9;
+    list_offsets::ListOffsetsRequest<'_> => ListOffsetsResponse<'static>, ListOffsets, 1..=11;
     list_partition_reassignments::ListPartitionReassignmentsRequest<'_> => ListPartitionReassignmentsResponse<'static>, ListPartitionReassignments, 0..=0;
     list_transactions::ListTransactionsRequest<'_> => ListTransactionsResponse<'static>, ListTransactions, 0..=1;
     metadata::MetadataRequest<'_> => MetadataResponse<'static>, Metadata, 1..=12;

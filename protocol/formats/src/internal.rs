@@ -2,6 +2,7 @@
 
 pub mod json;
 pub mod layouts;
+pub mod remote_log;
 
 use json::{OrderedJsonValue, message_json};
 
@@ -86,11 +87,20 @@ impl InternalTopic {
 
 /// Decodes a key or a value that begins with its version into up to `bytes_max` of JSON.
 pub fn decode(schema: &str, bytes: &[u8], bytes_max: usize) -> Result<JsonText, String> {
+    let (version, rest) = bytes.split_first_chunk().ok_or("it has no version")?;
+    decode_message(schema, i16::from_be_bytes(*version), rest, bytes_max)
+}
+
+fn decode_message(
+    schema: &str,
+    version: i16,
+    bytes: &[u8],
+    bytes_max: usize,
+) -> Result<JsonText, String> {
     if bytes.len() > RECORD_BYTES_MAX {
         return Err(format!("it is larger than {} KiB", RECORD_BYTES_MAX >> 10));
     }
-    let (version, rest) = bytes.split_first_chunk().ok_or("it has no version")?;
-    let mut value = message_json(schema, rest, i16::from_be_bytes(*version))?;
+    let mut value = message_json(schema, bytes, version)?;
     decode_members(&mut value);
     JsonWriter::collect(bytes_max, |out| out.display(&value))
 }

@@ -107,6 +107,14 @@ pub struct CreatableTopic<'a> {
     pub assignments: Vec<CreatableReplicaAssignment>,
     /// Versions 0 to 7.
     pub configs: Vec<CreatableTopicConfig<'a>>,
+    /// Versions 7 as tag 10000.
+    pub chiplog_topic_id: Uuid,
+    /// Versions 7 as tag 10001.
+    pub chiplog_leader_epoch: i32,
+    /// Versions 7 as tag 10002.
+    pub chiplog_producer_id: i64,
+    /// Versions 7 as tag 10003.
+    pub chiplog_end_offsets: Vec<i64>,
 }
 
 impl<'a> CreatableTopic<'a> {
@@ -118,6 +126,10 @@ impl<'a> CreatableTopic<'a> {
             replication_factor: self.replication_factor,
             assignments: self.assignments,
             configs: owned::array(self.configs, CreatableTopicConfig::into_owned),
+            chiplog_topic_id: self.chiplog_topic_id,
+            chiplog_leader_epoch: self.chiplog_leader_epoch,
+            chiplog_producer_id: self.chiplog_producer_id,
+            chiplog_end_offsets: self.chiplog_end_offsets,
         }
     }
 
@@ -127,13 +139,32 @@ impl<'a> CreatableTopic<'a> {
         let replication_factor = d.i16();
         let assignments = d.array(6, version, CreatableReplicaAssignment::read);
         let configs = d.array(3, version, CreatableTopicConfig::read);
-        d.skip_tags();
+        let mut chiplog_topic_id = Uuid::ZERO;
+        let mut chiplog_leader_epoch = 0;
+        let mut chiplog_producer_id = 0;
+        let mut chiplog_end_offsets = Vec::new();
+        let mut tags = d.tags();
+        while let Some(tag) = d.next_tag(&mut tags) {
+            match tag {
+                10000 if version >= 7 => chiplog_topic_id = d.uuid(),
+                10001 if version >= 7 => chiplog_leader_epoch = d.i32(),
+                10002 if version >= 7 => chiplog_producer_id = d.i64(),
+                10003 if version >= 7 => {
+                    chiplog_end_offsets = d.array(8, version, element::read_i64)
+                }
+                _ => d.skip_tag(&tags),
+            }
+        }
         Self {
             name,
             num_partitions,
             replication_factor,
             assignments,
             configs,
+            chiplog_topic_id,
+            chiplog_leader_epoch,
+            chiplog_producer_id,
+            chiplog_end_offsets,
         }
     }
 
@@ -147,7 +178,42 @@ impl<'a> CreatableTopic<'a> {
             CreatableReplicaAssignment::write,
         );
         e.array(&self.configs, version, CreatableTopicConfig::write);
-        e.no_tags();
+        if version < 7 && self.chiplog_topic_id != Uuid::ZERO {
+            e.not_in_version("chiplog_topic_id", version);
+        }
+        if version < 7 && self.chiplog_leader_epoch != 0 {
+            e.not_in_version("chiplog_leader_epoch", version);
+        }
+        if version < 7 && self.chiplog_producer_id != 0 {
+            e.not_in_version("chiplog_producer_id", version);
+        }
+        if version < 7 && !self.chiplog_end_offsets.is_empty() {
+            e.not_in_version("chiplog_end_offsets", version);
+        }
+        if e.is_flexible() {
+            let mut tags = e.begin_tags();
+            if version >= 7 && self.chiplog_topic_id != Uuid::ZERO {
+                let tag = e.begin_tag(&mut tags, 10000);
+                e.uuid(self.chiplog_topic_id);
+                e.end_tag(tag);
+            }
+            if version >= 7 && self.chiplog_leader_epoch != 0 {
+                let tag = e.begin_tag(&mut tags, 10001);
+                e.i32(self.chiplog_leader_epoch);
+                e.end_tag(tag);
+            }
+            if version >= 7 && self.chiplog_producer_id != 0 {
+                let tag = e.begin_tag(&mut tags, 10002);
+                e.i64(self.chiplog_producer_id);
+                e.end_tag(tag);
+            }
+            if version >= 7 && !self.chiplog_end_offsets.is_empty() {
+                let tag = e.begin_tag(&mut tags, 10003);
+                e.array(&self.chiplog_end_offsets, version, element::write_i64);
+                e.end_tag(tag);
+            }
+            e.end_tags(tags);
+        }
     }
 }
 
@@ -274,6 +340,14 @@ pub mod in_frame {
         pub assignments: LazilyDecodedWireArray<'a, CreatableReplicaAssignment<'a>>,
         /// Versions 0 to 7.
         pub configs: LazilyDecodedWireArray<'a, CreatableTopicConfig<'a>>,
+        /// Versions 7 as tag 10000.
+        pub chiplog_topic_id: Uuid,
+        /// Versions 7 as tag 10001.
+        pub chiplog_leader_epoch: i32,
+        /// Versions 7 as tag 10002.
+        pub chiplog_producer_id: i64,
+        /// Versions 7 as tag 10003.
+        pub chiplog_end_offsets: LazilyDecodedWireArray<'a, i64>,
     }
 
     impl<'a> CreatableTopic<'a> {
@@ -283,13 +357,32 @@ pub mod in_frame {
             let replication_factor = d.i16();
             let assignments = d.elements(6, version, CreatableReplicaAssignment::read);
             let configs = d.elements(3, version, CreatableTopicConfig::read);
-            d.skip_tags();
+            let mut chiplog_topic_id = Uuid::ZERO;
+            let mut chiplog_leader_epoch = 0;
+            let mut chiplog_producer_id = 0;
+            let mut chiplog_end_offsets = LazilyDecodedWireArray::empty();
+            let mut tags = d.tags();
+            while let Some(tag) = d.next_tag(&mut tags) {
+                match tag {
+                    10000 if version >= 7 => chiplog_topic_id = d.uuid(),
+                    10001 if version >= 7 => chiplog_leader_epoch = d.i32(),
+                    10002 if version >= 7 => chiplog_producer_id = d.i64(),
+                    10003 if version >= 7 => {
+                        chiplog_end_offsets = d.elements(8, version, element::read_i64)
+                    }
+                    _ => d.skip_tag(&tags),
+                }
+            }
             Self {
                 name,
                 num_partitions,
                 replication_factor,
                 assignments,
                 configs,
+                chiplog_topic_id,
+                chiplog_leader_epoch,
+                chiplog_producer_id,
+                chiplog_end_offsets,
             }
         }
     }

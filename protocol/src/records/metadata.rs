@@ -441,6 +441,8 @@ pub struct PartitionRecord {
     pub chiplog_eligible: Option<Vec<i32>>,
     /// Versions 0 to 2 as tag 10001.
     pub chiplog_unclean: Vec<i32>,
+    /// Versions 0 to 2 as tag 10002.
+    pub chiplog_restored_end: i64,
 }
 
 impl Default for PartitionRecord {
@@ -461,6 +463,7 @@ impl Default for PartitionRecord {
             last_known_elr: None,
             chiplog_eligible: None,
             chiplog_unclean: Vec::new(),
+            chiplog_restored_end: 0,
         }
     }
 }
@@ -513,6 +516,7 @@ impl PartitionRecord {
         let mut last_known_elr = None;
         let mut chiplog_eligible = None;
         let mut chiplog_unclean = Vec::new();
+        let mut chiplog_restored_end = 0;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
@@ -525,6 +529,7 @@ impl PartitionRecord {
                 }
                 10000 => chiplog_eligible = d.nullable_array(4, version, element::read_i32),
                 10001 => chiplog_unclean = d.array(4, version, element::read_i32),
+                10002 => chiplog_restored_end = d.i64(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -544,6 +549,7 @@ impl PartitionRecord {
             last_known_elr,
             chiplog_eligible,
             chiplog_unclean,
+            chiplog_restored_end,
         }
     }
 
@@ -601,6 +607,11 @@ impl PartitionRecord {
             if !self.chiplog_unclean.is_empty() {
                 let tag = e.begin_tag(&mut tags, 10001);
                 e.array(&self.chiplog_unclean, version, element::write_i32);
+                e.end_tag(tag);
+            }
+            if self.chiplog_restored_end != 0 {
+                let tag = e.begin_tag(&mut tags, 10002);
+                e.i64(self.chiplog_restored_end);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

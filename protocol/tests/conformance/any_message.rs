@@ -3,7 +3,9 @@
 use protocol::api::{AnyRequest, AnyResponse, ApiKey};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::records::any::AnyMetadataRecord;
-use protocol::records::{consumer_protocol, group, principal, raft, share, transaction};
+use protocol::records::{
+    consumer_protocol, group, principal, raft, remote_log, share, transaction,
+};
 use protocol::wire::{DecodeError, WireDecoder, WireEncoder};
 
 /// Decodes a frame and encodes it again, with and without conversion to an owned message.
@@ -59,6 +61,8 @@ pub fn recode(
         _ => by_name! {
             consumer_protocol: | ConsumerProtocolAssignment ConsumerProtocolSubscription;
             principal: | DefaultPrincipalData;
+            remote_log: | RemoteLogSegmentMetadataRecord RemoteLogSegmentMetadataUpdateRecord
+                RemotePartitionDeleteMetadataRecord;
             share: ShareSnapshotValue ShareUpdateValue | ShareSnapshotKey ShareUpdateKey;
             transaction: | TransactionLogKey TransactionLogValue;
             raft: KRaftVersionRecord LeaderChangeMessage SnapshotFooterRecord SnapshotHeaderRecord

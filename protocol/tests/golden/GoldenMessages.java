@@ -56,6 +56,9 @@ public final class GoldenMessages {
         "org.apache.kafka.coordinator.group.generated.OffsetCommitValue",
         "org.apache.kafka.coordinator.transaction.generated.TransactionLogKey",
         "org.apache.kafka.coordinator.transaction.generated.TransactionLogValue",
+        "org.apache.kafka.server.log.remote.metadata.storage.generated.RemoteLogSegmentMetadataRecord",
+        "org.apache.kafka.server.log.remote.metadata.storage.generated.RemoteLogSegmentMetadataUpdateRecord",
+        "org.apache.kafka.server.log.remote.metadata.storage.generated.RemotePartitionDeleteMetadataRecord",
     };
 
     private final Random random;

@@ -27,7 +27,9 @@ impl ProducerIdManager {
     pub async fn next(shard: &Rc<Shard>) -> Result<ProducerId, ErrorCode> {
         let ids: &ProducerIdManager = shard.service();
         loop {
-            if let Some(id) = ids.left.borrow_mut().next() {
+            if let Some(id) = ids.left.borrow_mut().next()
+                && !controller::producer_ids::precedes_restore(&shard.image(), id)
+            {
                 return Ok(ProducerId(id));
             }
             if shard.node.kraft_control().is_some() {

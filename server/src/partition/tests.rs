@@ -89,6 +89,7 @@ fn metadata(epoch: i32, leader: BrokerId, isr: &[BrokerId]) -> image::PartitionI
         unclean: Vec::new(),
         elr: Vec::new(),
         last_eligible_leaders: Vec::new(),
+        restored_end: None,
     }
 }
 

@@ -19,7 +19,7 @@ use protocol::ids::{Offset, Uuid};
 use replication::role_change_effects::{ReplicaRoleKind, RoleAction};
 
 use super::Shard;
-use crate::partition::{OpenPartitionArgs, Partition, TopicIdPartition};
+use crate::partition::{OpenPartitionArgs, Partition, TopicIdPartition, restoration};
 
 /// Why a partition has no open log. The id is the one that a new log stores for its topic.
 #[derive(Clone, Copy, Debug)]
@@ -75,6 +75,8 @@ impl Shard {
             opening.log.topic_partition(),
             self.owner_if_placed(&opening.key)
         );
+        let deferred = restoration::deferred(self.node.broker_id, metadata, Some(&opening.log));
+        let metadata = deferred.as_ref().unwrap_or(metadata);
         let partition = Partition::open(opening, self.node.broker_id, metadata);
         partition.set_live_brokers(&self.live_brokers.borrow());
         self.adapt_leader_to_mode(&partition);
@@ -98,6 +100,9 @@ impl Shard {
         {
             self.stop_following(&partition);
         }
+        if deferred.is_some() {
+            self.defer_leadership(&partition);
+        }
         partition
     }
 
@@ -110,7 +115,13 @@ impl Shard {
     ) {
         let (before, epoch) = (partition.role_kind(), partition.leader_epoch());
         let me = self.node.broker_id;
-        partition.follow_metadata(me, metadata).await;
+        let deferred = partition.deferred_role(me, metadata);
+        partition
+            .follow_metadata(me, deferred.as_ref().unwrap_or(metadata))
+            .await;
+        if deferred.is_some() {
+            return self.defer_leadership(partition);
+        }
         if partition.leader_epoch() == epoch {
             return;
         }
@@ -172,6 +183,13 @@ impl Shard {
         })?;
         ring::spawn(removal.run());
         Ok(())
+    }
+
+    fn defer_leadership(self: &Rc<Self>, partition: &Rc<Partition>) {
+        self.stop_following(partition);
+        for hook in self.hooks {
+            hook.leadership_deferred(self, partition);
+        }
     }
 
     fn adapt_leader_to_mode(&self, partition: &Partition) {

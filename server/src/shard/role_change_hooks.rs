@@ -11,6 +11,9 @@ pub trait ReplicaRoleChangeListener: Sync {
     /// The shard now leads the partition.
     fn leadership_began(&self, _shard: &Rc<Shard>, _partition: &Rc<Partition>) {}
 
+    /// The shard is to lead the partition once its log is restored (`partition/restoration`).
+    fn leadership_deferred(&self, _shard: &Rc<Shard>, _partition: &Rc<Partition>) {}
+
     /// The shard no longer leads the partition, or never did.
     fn leadership_ended(&self, _shard: &Shard, _partition: &Partition) {}
 

@@ -430,6 +430,7 @@ impl Pair {
             unclean: Vec::new(),
             elr: Vec::new(),
             last_eligible_leaders: Vec::new(),
+            restored_end: None,
         }
     }
 

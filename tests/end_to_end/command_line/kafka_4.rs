@@ -9,8 +9,6 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
 /// The options in the help of each tool and subcommand of Kafka 4.3.1.
 const OPTIONS: &str = include_str!("kafka_4_3_1_options.txt");
-/// For the internal topics of features that chiplog lacks.
-const MISSING: [&str; 1] = ["--remote-log-metadata-decoder"];
 
 /// Runs a command line in which `@` stands for the option with the node's address.
 fn run(node: &Node, line: &str, input: &str) -> ToolOutput {
@@ -36,7 +34,7 @@ fn each_tool_has_the_options_of_kafkas() {
         };
         missing.extend(options.split(' ').filter(|it| !is_known(it)));
     }
-    assert_eq!(missing, MISSING);
+    assert!(missing.is_empty(), "{missing:?}");
 }
 
 #[test]

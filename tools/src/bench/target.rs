@@ -95,8 +95,8 @@ impl BenchTargetCluster {
             name: name.clone().into(),
             num_partitions,
             replication_factor: topics.replication_factor,
-            assignments: Vec::new(),
             configs: config.clone().collect(),
+            ..CreatableTopic::default()
         };
         for names in names.chunks(per_request.min(REQUEST_TOPICS_MAX)) {
             if is_stopped() {

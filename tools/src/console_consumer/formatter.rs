@@ -94,6 +94,12 @@ impl MessageFormatter {
         let values = &formatter_values(options)?;
         if let Some(internal) = InternalTopicFormatterKind::of_class(class) {
             let end = if output.is_json() { "\n" } else { "" };
+            let internal = match internal {
+                InternalTopicFormatterKind::RemoteLog if output.is_json() => {
+                    InternalTopicFormatterKind::RemoteLogJson
+                }
+                other => other,
+            };
             return Ok(MessageFormatter::Internal(internal, end));
         }
         let columns = || Box::new(MessageFormatterSettings::new(values));

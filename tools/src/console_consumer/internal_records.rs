@@ -1,6 +1,6 @@
-//! Formats records of internal topics as JSON, as kafka-console-consumer's formatters do.
+//! Formats records of internal topics as kafka-console-consumer's formatters do.
 
-use formats::internal::InternalTopic;
+use formats::internal::{InternalTopic, remote_log};
 
 use super::records::ConsumerRecord;
 use crate::dump_log::json::{OrderedJsonValue, message_json};
@@ -19,6 +19,10 @@ pub enum InternalTopicFormatterKind {
     ShareGroups,
     /// All of `__share_group_state`.
     ShareState,
+    /// All of `__remote_log_metadata`, as lines of text.
+    RemoteLog,
+    /// The same as JSON.
+    RemoteLogJson,
 }
 
 impl InternalTopicFormatterKind {
@@ -30,6 +34,7 @@ impl InternalTopicFormatterKind {
             "TransactionLogMessageFormatter" => Some(InternalTopicFormatterKind::Transactions),
             "ShareGroupMessageFormatter" => Some(InternalTopicFormatterKind::ShareGroups),
             "ShareGroupStateMessageFormatter" => Some(InternalTopicFormatterKind::ShareState),
+            "RemoteLogMetadataFormatter" => Some(InternalTopicFormatterKind::RemoteLog),
             _ => None,
         }
     }
@@ -50,6 +55,18 @@ impl InternalTopicFormatterKind {
             Self::Transactions => versioned(record, &["TransactionLogKey"], "TransactionLogValue"),
             Self::ShareGroups => of_shares(record, InternalTopic::Groups),
             Self::ShareState => of_shares(record, InternalTopic::ShareState),
+            Self::RemoteLog => {
+                let text = remote_log::text(record.value.as_deref().unwrap_or_default())?;
+                Ok(Some(format!(
+                    "partition: {}, offset: {}, value: {text}\n",
+                    record.at.partition, record.offset
+                )))
+            }
+            Self::RemoteLogJson => {
+                let (_, json) =
+                    remote_log::json(record.value.as_deref().unwrap_or_default(), usize::MAX)?;
+                Ok(Some(json.text))
+            }
         }
     }
 }

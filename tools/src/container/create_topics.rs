@@ -65,8 +65,8 @@ fn parse(entry: &str) -> Option<CreatableTopic<'static>> {
         name: name.to_owned().into(),
         num_partitions,
         replication_factor,
-        assignments: Vec::new(),
         configs: Vec::from_iter(policy),
+        ..CreatableTopic::default()
     })
 }
 

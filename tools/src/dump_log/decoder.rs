@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use formats::internal::InternalTopic;
+use formats::internal::{InternalTopic, remote_log};
 
 use super::fatal_error::{DumpLogFatalError, DumpResult};
 use super::{group_decoder, metadata_decoder, transaction_decoder};
@@ -39,6 +39,8 @@ pub enum DumpLogRecordDecoder {
     Metadata,
     /// The records of `__share_group_state`.
     ShareState,
+    /// The records of `__remote_log_metadata`.
+    RemoteLog,
 }
 
 /// A decoder that is part of Kafka.
@@ -109,6 +111,15 @@ impl DumpLogRecordDecoder {
             Self::Offsets => group_decoder::decode(InternalTopic::Groups, record),
             Self::ShareState => group_decoder::decode(InternalTopic::ShareState, record),
             Self::Transactions => transaction_decoder::decode(record),
+            Self::RemoteLog => {
+                let text = remote_log::text(record.value.unwrap_or_default());
+                let skipped =
+                    |reason| format!("Error at offset {}, skipping. {reason}", record.offset);
+                Ok(DumpLogDecodedKeyAndPayload {
+                    key: None,
+                    payload: Some(text.unwrap_or_else(skipped)),
+                })
+            }
             Self::Metadata => Ok(metadata_decoder::decode(record)),
         }
     }

@@ -2,23 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, mpsc};
 use std::thread;
 
 use clap::Args;
 use client::note;
-use engine::verify::{Finding, Partition, Selection, verify};
+use engine::verify::{Finding, Partition, Report, Selection, verify};
+use remote::inventory::Stored;
 use serde_json::{Value, json};
 
 use super::Status;
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
+use crate::tiered::bucket::Bucket;
 
 #[derive(Args)]
 pub struct Options {
     /// Log directories, directories of partitions, or segments. A broker may be using them.
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
+    /// A broker's properties file. Each PATH is then a topic in its tiered storage, or the beginning of keys there.
+    #[arg(long, value_name = "FILE", conflicts_with = "threads")]
+    store_config: Option<PathBuf>,
     /// Print one JSON object.
     #[arg(long)]
     json: bool,
@@ -36,12 +41,33 @@ struct Summary {
     batches: u64,
     lost_offsets: i64,
     is_damaged: bool,
+    is_remote: bool,
     /// Only kept for JSON.
     findings: Vec<Finding>,
     errors: Vec<String>,
 }
 
 pub(super) fn run(options: &Options, out: &mut dyn Write) -> io::Result<Status> {
+    let summary = match &options.store_config {
+        None => of_files(options, out)?,
+        Some(config) => of_bucket(
+            &Bucket::open(config).map_err(io::Error::other)?,
+            options,
+            out,
+        )?,
+    };
+    match options.json {
+        true => writeln!(out, "{:#}", summary.json())?,
+        false => summary.print(out)?,
+    }
+    Ok(match (summary.is_damaged, summary.errors.is_empty()) {
+        (true, _) => Status::Damaged,
+        (false, false) => Status::Failed,
+        (false, true) => Status::Sound,
+    })
+}
+
+fn of_files(options: &Options, out: &mut dyn Write) -> io::Result<Summary> {
     let (mut summary, mut partitions) = (Summary::default(), Vec::new());
     for path in &options.paths {
         match Selection::of(path) {
@@ -67,36 +93,57 @@ pub(super) fn run(options: &Options, out: &mut dyn Write) -> io::Result<Status> 
     in_parallel(partitions, threads, check, |checked| {
         match checked {
             Ok((report, partition)) => {
-                summary.partitions.insert(partition.path.clone());
-                summary
-                    .damaged_partitions
-                    .extend((!report.is_sound()).then(|| partition.path.clone()));
-                summary.segments += partition.segments.len();
-                summary.bytes += partition.bytes();
-                summary.batches += report.batches;
-                summary.lost_offsets = report
-                    .lost
-                    .iter()
-                    .map(|it| it.end - it.start)
-                    .fold(summary.lost_offsets, i64::saturating_add);
+                summary.count(&report, &partition);
                 bar.suspend(|| summary.add(report.findings, options, out))?;
             }
-            Err(error) => {
-                note!("ERROR {error}");
-                summary.errors.push(error.to_string());
-            }
+            Err(error) => summary.fail(&error),
         }
         Ok(())
     })?;
-    drop(bar);
-    match options.json {
-        true => writeln!(out, "{:#}", summary.json())?,
-        false => summary.print(out)?,
+    Ok(summary)
+}
+
+/// Downloads one segment at a time. Remote segments may overlap, so each is verified alone.
+fn of_bucket(bucket: &Bucket, options: &Options, out: &mut dyn Write) -> io::Result<Summary> {
+    let (mut summary, mut segments) = (Summary::default(), Vec::new());
+    for path in &options.paths {
+        segments.extend(
+            bucket
+                .segments_at(&path.to_string_lossy())
+                .map_err(io::Error::other)?,
+        );
     }
-    Ok(match (summary.is_damaged, summary.errors.is_empty()) {
-        (true, _) => Status::Damaged,
-        (false, false) => Status::Failed,
-        (false, true) => Status::Sound,
+    let bar = ToolProgressBar::new(
+        "Verifying",
+        ProgressBarUnit::Bytes,
+        segments.iter().map(Stored::bytes).sum(),
+    );
+    for segment in &segments {
+        match bucket.download(segment) {
+            Err(error) => summary.fail(&error),
+            Ok(copy) => {
+                for partition in Selection::of(&copy.log)?.partitions {
+                    let mut partition = partition?;
+                    let mut report = verify(&partition, &mut |_| {})?;
+                    for finding in &mut report.findings {
+                        let suffix = if copy.indexes.contains(&finding.file) {
+                            "indexes"
+                        } else {
+                            "log"
+                        };
+                        finding.file = format!("{}.{suffix}", segment.stem).into();
+                    }
+                    partition.path = Path::new(&segment.stem).with_file_name("");
+                    summary.count(&report, &partition);
+                    bar.suspend(|| summary.add(report.findings, options, out))?;
+                }
+            }
+        }
+        bar.advance(segment.bytes());
+    }
+    Ok(Summary {
+        is_remote: true,
+        ..summary
     })
 }
 
@@ -129,6 +176,25 @@ fn in_parallel<T: Send, R: Send>(
 }
 
 impl Summary {
+    fn count(&mut self, report: &Report, partition: &Partition) {
+        self.partitions.insert(partition.path.clone());
+        self.damaged_partitions
+            .extend((!report.is_sound()).then(|| partition.path.clone()));
+        self.segments += partition.segments.len();
+        self.bytes += partition.bytes();
+        self.batches += report.batches;
+        self.lost_offsets = report
+            .lost
+            .iter()
+            .map(|it| it.end - it.start)
+            .fold(self.lost_offsets, i64::saturating_add);
+    }
+
+    fn fail(&mut self, error: &dyn std::error::Error) {
+        note!("ERROR {error}");
+        self.errors.push(error.to_string());
+    }
+
     fn add(
         &mut self,
         findings: Vec<Finding>,
@@ -153,9 +219,14 @@ impl Summary {
             self.bytes
         )?;
         if self.is_damaged {
+            let advice = if self.is_remote {
+                ""
+            } else {
+                " See `chiplog segments repair --help`."
+            };
             writeln!(
                 out,
-                "Damaged partitions: {}, lost offsets: {}. See `chiplog segments repair --help`.",
+                "Damaged partitions: {}, lost offsets: {}.{advice}",
                 self.damaged_partitions.len(),
                 self.lost_offsets
             )?;

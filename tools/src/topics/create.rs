@@ -52,6 +52,7 @@ pub fn create(
             replication_factor: by_count(options.replication_factor) as i16,
             assignments: assignments.collect(),
             configs,
+            ..CreatableTopic::default()
         }],
         timeout_ms: client.settings().request_timeout.as_millis() as i32,
         validate_only: false,

@@ -188,6 +188,7 @@ fn module_of(message: &MessageSchema) -> Result<(&'static str, String), XtaskErr
         {
             records("share")
         }
+        MessageSchemaKind::Data if name.starts_with("Remote") => records("remote_log"),
         MessageSchemaKind::Data if name == "DefaultPrincipalData" => records("principal"),
         MessageSchemaKind::Data
             if name.starts_with("ConsumerGroup")

@@ -77,6 +77,7 @@ async fn create_here(call: &Call, topics: Vec<CreatableTopic<'static>>) -> Vec<(
             replication_factor: it.replication_factor,
             assignments: Default::default(),
             configs: configs.collect(),
+            restore: None,
         }
     });
     let (shard, mode) = (&call.shard, CommitOrValidate::Commit);

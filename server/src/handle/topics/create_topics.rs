@@ -10,9 +10,10 @@ use controller::config_source::ConfigEntry;
 use controller::topics::create::{
     CreateTopicsResults, CreatedTopic, NewTopic, too_many_partitions,
 };
+use controller::topics::restore::Restore;
 use controller::topics::{CommitOrValidate, RECORDS_PER_REQUEST_MAX};
 use protocol::error::ErrorCode;
-use protocol::ids::BrokerId;
+use protocol::ids::{BrokerId, LeaderEpoch, Offset, ProducerId, Uuid};
 use protocol::messages::create_topics::in_frame::{CreatableTopic, CreateTopicsRequest};
 use protocol::messages::create_topics::{
     CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse,
@@ -117,13 +118,24 @@ async fn create_chunk<'a>(
                     ApiError::new(ErrorCode::TopicAuthorizationFailed, "Authorization failed.");
                 topics.push(rejected(&topic.name, &denial));
             }
+            // `authorizer` allows everything to a client that may create any topic.
+            None if is_restore(topic)
+                && !RequestAuthorizer::new(shard, request)
+                    .allows(AclOperation::Alter, AclResource::Cluster) =>
+            {
+                let text = "Restoring a topic needs the right to ALTER the cluster.";
+                topics.push(rejected(
+                    &topic.name,
+                    &ApiError::new(ErrorCode::ClusterAuthorizationFailed, text),
+                ));
+            }
             None if too_large => topics.push(rejected(&topic.name, &too_many_partitions())),
             None if busy.deleted.contains(&*topic.name) => {
                 let text = format!("Topic '{}' is marked for deletion.", topic.name);
                 let rejection = ApiError::new(ErrorCode::TopicAlreadyExists, text);
                 topics.push(rejected(&topic.name, &rejection));
             }
-            None => allowed.push(new_topic(topic)),
+            None => allowed.push(new_topic(shard, topic)),
         }
     }
     if !allowed.is_empty() {
@@ -182,7 +194,7 @@ fn prohibited(shard: &Shard, name: &str, times: usize) -> Option<ApiError> {
     Some(ApiError::new(ErrorCode::InvalidRequest, text))
 }
 
-fn new_topic(topic: &CreatableTopic<'_>) -> NewTopic {
+fn new_topic(shard: &Shard, topic: &CreatableTopic<'_>) -> NewTopic {
     let brokers = |ids: LazilyDecodedWireArray<'_, i32>| ids.iter().map(BrokerId).collect();
     let assignments = topic.assignments.iter();
     let assignments = assignments.map(|it| (it.partition_index, brokers(it.broker_ids)));
@@ -194,7 +206,23 @@ fn new_topic(topic: &CreatableTopic<'_>) -> NewTopic {
         replication_factor: topic.replication_factor,
         assignments: assignments.collect(),
         configs: configs.collect(),
+        restore: is_restore(topic).then(|| Restore {
+            id: topic.chiplog_topic_id,
+            leader_epoch: LeaderEpoch(topic.chiplog_leader_epoch),
+            producer_id: ProducerId(topic.chiplog_producer_id),
+            ends: (topic
+                .chiplog_end_offsets
+                .iter()
+                .take(RECORDS_PER_REQUEST_MAX)
+                .map(Offset))
+            .collect(),
+            is_standalone: !shard.node.metadata_mode.has_other_brokers(),
+        }),
     }
+}
+
+fn is_restore(topic: &CreatableTopic<'_>) -> bool {
+    topic.chiplog_topic_id != Uuid::ZERO
 }
 
 fn rejected<'a>(name: &Cow<'a, str>, rejection: &ApiError) -> CreatableTopicResult<'a> {

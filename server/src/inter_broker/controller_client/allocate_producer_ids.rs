@@ -72,10 +72,11 @@ async fn wait_for_id(shard: &Rc<Shard>) -> ProducerId {
         if needs_block && !blocks.is_requesting.replace(true) {
             ring::spawn(add_block(shard.clone()));
         }
-        if let Some(id) = id {
-            return id;
+        match id {
+            Some(id) if controller::producer_ids::precedes_restore(&shard.image(), id.0) => {}
+            Some(id) => return id,
+            None => blocks.request_ended.wait().await,
         }
-        blocks.request_ended.wait().await;
     }
 }
 

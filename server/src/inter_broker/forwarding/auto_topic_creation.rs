@@ -20,7 +20,7 @@ use protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
 use protocol::messages::header::RequestHeader;
-use protocol::topic_name::{self, CONSUMER_OFFSETS, SHARE_GROUP_STATE};
+use protocol::topic_name::{self, CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE};
 use protocol::wire::{EncodeError, WireDecoder, WireEncoder};
 use ring::event::oneshot;
 
@@ -154,8 +154,8 @@ fn creatable(config: &ServerConfig, mut topic: NewTopic) -> CreatableTopic<'stat
         name: topic.name.into(),
         num_partitions: topic.partitions,
         replication_factor: topic.replication_factor,
-        assignments: Vec::new(),
         configs: configs.collect(),
+        ..CreatableTopic::default()
     }
 }
 
@@ -251,7 +251,7 @@ fn log_not_created(name: &str, reason: &str) {
     static LINES: LineLimit = LineLimit::few();
     let (topic, reason) = (Quoted(name), Quoted(reason));
     // Equal lines are collapsed, and these must not be suppressed by those of other topics.
-    if topic_name::is_internal(name) {
+    if topic_name::is_internal(name) || name == REMOTE_LOG_METADATA {
         let affected = without_internal_topic(name);
         tracing::error!(
             %topic,
@@ -270,6 +270,7 @@ pub fn without_internal_topic(topic: &str) -> &'static str {
         SHARE_GROUP_STATE => {
             "share groups get no records (see share.coordinator.state.topic.replication.factor)"
         }
+        REMOTE_LOG_METADATA => "no segment is tiered (see rlmm.config.remote.log.metadata.topic.replication.factor)",
         _ => "no transaction can begin (see transaction.state.log.replication.factor)",
     }
 }

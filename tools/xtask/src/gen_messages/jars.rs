@@ -6,12 +6,13 @@ use std::path::Path;
 
 use crate::step::XtaskError;
 
-/// The jars with schemas, and the directories in which they are.
-const JARS: [(&str, &str); 5] = [
+/// The jars with schemas, and how the paths of these begin.
+const JARS: [(&str, &str); 6] = [
     ("kafka-clients", "common/message/"),
     ("kafka-group-coordinator", "common/message/"),
     ("kafka-metadata", "common/metadata/"),
     ("kafka-raft", "common/message/"),
+    ("kafka-storage", "message/Remote"),
     ("kafka-transaction-coordinator", "common/message/"),
 ];
 

@@ -21,13 +21,14 @@ const RENAMED: [(&str, &str); 2] = [
     ),
 ];
 
-/// Schemas that are not generated. The first two are version 0 of the offset's key and value, and the others have
-/// their own code in `protocol::batch`.
-const LEFT_OUT: [&str; 4] = [
+/// Schemas that are not generated. The first two are version 0 of the offset's key and value, the next two have
+/// their own code in `protocol::batch`, and the last is in no topic.
+const LEFT_OUT: [&str; 5] = [
     "LegacyOffsetCommitKey",
     "LegacyOffsetCommitValue",
     "ControlRecordTypeSchema",
     "EndTxnMarker",
+    "RemoteLogSegmentMetadataSnapshotRecord",
 ];
 
 /// Takes the paths and texts of each release's schemas. A schema that 3.9 has too gets `versionsIn39`.
@@ -55,6 +56,10 @@ pub fn schemas(old: &[(String, String)], new: &[(String, String)]) -> Result<Vec
             schema["validVersions"] = json!(format!("{}-{}", all.low, all.high - 1));
         }
         as_data(&mut schema);
+        // The records of `__remote_log_metadata` have the frame of KRaft's, but their own numbers.
+        if name.starts_with("Remote") {
+            schema["type"] = json!("data");
+        }
         match old.get(&name) {
             Some(old) => message(old, schema).map_err(|error| format!("{name}: {error}")),
             None => Ok(schema),

@@ -25,14 +25,31 @@ const OF_HEARTBEAT: &str = r#"
         { "name": "EndOffset", "type": "int64", "versions": "0+" }
     ]}"#;
 
+const OF_RESTORED_PARTITION: &str = r#"
+    { "name": "ChiplogRestoredEnd", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 10002 }"#;
+
+const OF_RESTORED_TOPIC: &str = r#"
+    { "name": "ChiplogTopicId", "type": "uuid", "versions": "7+", "taggedVersions": "7+", "tag": 10000 },
+    { "name": "ChiplogLeaderEpoch", "type": "int32", "versions": "7+", "taggedVersions": "7+", "tag": 10001 },
+    { "name": "ChiplogProducerId", "type": "int64", "versions": "7+", "taggedVersions": "7+", "tag": 10002 },
+    { "name": "ChiplogEndOffsets", "type": "[]int64", "versions": "7+", "taggedVersions": "7+", "tag": 10003 }"#;
+
 /// Adds chiplog's fields after Kafka's.
 pub fn add_to(schema: &mut Value) {
     let own: &[&str] = match schema["name"].as_str() {
-        Some("PartitionRecord" | "PartitionChangeRecord") => &[OF_PARTITION],
+        Some("PartitionRecord") => &[OF_PARTITION, OF_RESTORED_PARTITION],
+        Some("PartitionChangeRecord") => &[OF_PARTITION],
+        Some("CreateTopicsRequest") => {
+            return append(&mut schema["fields"][0], &[OF_RESTORED_TOPIC]);
+        }
         Some("RegisterBrokerRecord" | "BrokerRegistrationRequest") => &[OF_BROKER, OF_COMPARISON],
         Some("BrokerHeartbeatRequest") => &[OF_BROKER, OF_HEARTBEAT, OF_COMPARISON],
         _ => return,
     };
+    append(schema, own);
+}
+
+fn append(schema: &mut Value, own: &[&str]) {
     let own: Vec<Value> =
         serde_json::from_str(&format!("[{}]", own.join(","))).expect("valid JSON");
     let fields = schema["fields"].as_array_mut();

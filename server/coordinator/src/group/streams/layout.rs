@@ -188,8 +188,8 @@ fn creatable(topic: &TopicInfo<'static>, num_partitions: i32) -> CreatableTopic<
             0 => -1,
             given => given,
         },
-        assignments: Vec::new(),
         configs: configs.collect(),
+        ..CreatableTopic::default()
     }
 }
 

@@ -1,0 +1,164 @@
+//! Finds the log that one partition's objects hold, without the metadata topic. The command and the leader both do so.
+//!
+//! The log ends with the segment of the newest leader epoch, which need not have the highest offsets: an unclean
+//! election replaces them. That segment's epochs say which others belong to the log, and where it started then.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use engine::{RestoredProducers, index_bytes};
+use protocol::ids::{LeaderEpoch, Offset};
+use tiering::{History, Segment};
+
+use crate::inventory::{Stored, as_damage};
+use crate::{Error, Store, in_parallel};
+
+/// What can be restored of a partition.
+#[derive(Default)]
+pub struct Survey {
+    /// `None` if no segment is complete.
+    pub log: Option<StoredLog>,
+    /// The start of each uploaded segment that cannot be used, and why not.
+    pub damaged: Vec<(Offset, String)>,
+    /// The number of segments that are left out because their broker has written those offsets again.
+    pub abandoned: usize,
+}
+
+/// A log in the store.
+pub struct StoredLog {
+    /// From the log start to the end.
+    pub offsets: Range<Offset>,
+    /// Offsets between those that no segment has.
+    pub gaps: Vec<Range<Offset>>,
+    /// All that end above the log start, in the order of their uploads. Retention has to know replaced ones too.
+    pub segments: Vec<Arc<Segment>>,
+    /// The number of segments with records that an unclean election has replaced.
+    pub replaced: usize,
+    /// The leader epochs with their first offsets; never empty.
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
+    /// The producers at the end.
+    pub producers: RestoredProducers,
+}
+
+impl Survey {
+    /// Reads all manifests, and the indexes of the last segment.
+    pub async fn of(store: &Store, partition: &[Stored]) -> Result<Survey, Error> {
+        let uploaded = || partition.iter().filter(|it| it.is_uploaded());
+        let inspected = in_parallel(uploaded().map(|it| it.inspect(store))).await;
+        let (mut survey, mut segments) = (Survey::default(), Vec::new());
+        for (stored, inspected) in uploaded().zip(inspected) {
+            match inspected? {
+                Ok(segment) => segments.push(Arc::new(segment)),
+                Err(reason) => survey.damaged.push((stored.name.start, reason)),
+            }
+        }
+        let complete = segments.len();
+        let mut segments = without_abandoned(segments);
+        survey.abandoned = complete - segments.len();
+        segments.sort_by_key(|it| (it.last_epoch(), it.end));
+        while let (None, Some(last)) = (&survey.log, segments.last()) {
+            let log = match store.log_state(last).await {
+                Ok(state) => StoredLog::new(&segments, last, &state.epochs, &state.snapshot),
+                Err(error) => Err(as_damage(error)?),
+            };
+            match log {
+                Ok(log) => survey.log = Some(log),
+                Err(reason) => {
+                    survey.damaged.push((last.start, reason));
+                    segments.pop();
+                }
+            }
+        }
+        Ok(survey)
+    }
+
+    /// The offset of the first new record.
+    pub fn end(&self) -> Offset {
+        self.log.as_ref().map_or(Offset::ZERO, |it| it.offsets.end)
+    }
+}
+
+impl StoredLog {
+    fn new(
+        all: &[Arc<Segment>],
+        last: &Segment,
+        epochs: &[u8],
+        snapshot: &[u8],
+    ) -> Result<StoredLog, String> {
+        let mut epochs = index_bytes::epochs(epochs).map_err(|it| it.to_string())?;
+        epochs.retain(|it| it.1 < last.end);
+        let history = History::new(epochs.iter().copied(), last.end);
+        if history.common_end(last) != Some(last.end) {
+            return Err("the leader epochs in its indexes and in its manifest differ".into());
+        }
+        let held = all
+            .iter()
+            .filter_map(|it| Some(it.start..history.common_end(it)?));
+        let first = held
+            .clone()
+            .map(|it| it.start)
+            .fold(last.start, Offset::min);
+        let offsets = first.max(epochs[0].1)..last.end;
+        let mut segments = Vec::from_iter(all.iter().filter(|it| it.end > offsets.start).cloned());
+        segments.sort_by_key(|it| it.event_time);
+        Ok(StoredLog {
+            gaps: gaps(held, offsets.clone()),
+            replaced: segments
+                .iter()
+                .filter(|it| history.common_end(it) != Some(it.end))
+                .count(),
+            epochs: history
+                .within(offsets.clone())
+                .iter()
+                .map(|it| (it.epoch, it.offset))
+                .collect(),
+            producers: RestoredProducers::of(snapshot)?,
+            offsets,
+            segments,
+        })
+    }
+
+    /// The newest leader epoch with records.
+    pub fn last_epoch(&self) -> LeaderEpoch {
+        self.epochs.last().map_or(LeaderEpoch::NONE, |it| it.0)
+    }
+}
+
+/// A broker whose directory was put back from a backup uses offsets and leader epochs again. That shows as a second
+/// segment with the same start and other content, which ends the broker's earlier ones from there on.
+fn without_abandoned(mut segments: Vec<Arc<Segment>>) -> Vec<Arc<Segment>> {
+    segments.sort_by_key(|it| it.event_time);
+    let content = |it: &Segment| (it.end, it.size, it.max_timestamp);
+    let mut kept = BTreeMap::<_, BTreeMap<_, Vec<Arc<Segment>>>>::new();
+    for segment in segments {
+        let by_start = kept.entry(segment.broker).or_default();
+        if by_start
+            .get(&segment.start)
+            .is_some_and(|it| content(&it[0]) != content(&segment))
+        {
+            by_start.split_off(&segment.start);
+        }
+        by_start.entry(segment.start).or_default().push(segment);
+    }
+    kept.into_values()
+        .flat_map(BTreeMap::into_values)
+        .flatten()
+        .collect()
+}
+
+/// The parts of `wanted` that are in none of `held`.
+pub fn gaps(
+    held: impl Iterator<Item = Range<Offset>>,
+    wanted: Range<Offset>,
+) -> Vec<Range<Offset>> {
+    let mut held = Vec::from_iter(held.filter(|it| it.start < wanted.end));
+    held.sort_by_key(|it| it.start);
+    held.push(wanted.end..wanted.end);
+    let (mut gaps, mut next) = (Vec::new(), wanted.start);
+    for range in held {
+        gaps.extend((next < range.start).then_some(next..range.start));
+        next = next.max(range.end);
+    }
+    gaps
+}

@@ -1,0 +1,304 @@
+//! `chiplog tiered restore`: creates topics with the ids in the bucket, and waits until their leaders serve them.
+//!
+//! All topics are validated before the first is created. One request restores a topic, so the command can end at any
+//! time and be repeated.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+
+use clap::Args;
+use client::{
+    ClientIsolationLevel, ClientTopicPartition, OffsetSpec, ToolClientError, ToolClusterClient,
+    note,
+};
+use controller::image::ConfigResourceType;
+use protocol::error::ErrorCode;
+use protocol::ids::Uuid;
+use protocol::messages::create_topics::{
+    CreatableTopic, CreatableTopicConfig, CreatableTopicResult, CreateTopicsRequest,
+};
+use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use remote::inventory::Stored;
+
+use super::bucket::{Bucket, BucketOption, by_topic, last_upload};
+use super::restore_plan::Plan;
+use super::{metadata_topic, rebuild_metadata};
+use crate::connection_options::{ToolConnectionOptions, controller_timeout_ms, key_values};
+use crate::tool_error::{ToolError, ToolResult};
+use crate::topic_filter::TopicFilter;
+
+const SWITCH: &str = "remote.log.storage.system.enable";
+/// The former settings are not in the bucket, and the brokers' retention could delete all of it.
+const SETTINGS: [(&str, &str); 4] = [
+    ("cleanup.policy", "delete"),
+    ("remote.storage.enable", "true"),
+    ("retention.bytes", "-1"),
+    ("retention.ms", "-1"),
+];
+/// For a topic that would otherwise keep its new segments on the disks for ever.
+const LOCAL_RETENTION: (&str, &str) = ("local.retention.ms", "86400000");
+
+#[derive(Args)]
+pub struct Options {
+    #[command(flatten)]
+    connect: ToolConnectionOptions,
+    #[command(flatten)]
+    bucket: BucketOption,
+    /// Only the topics that match this regular expression. By default all in the bucket.
+    #[arg(long, value_name = "PATTERN")]
+    topic: Option<String>,
+    /// The id to take where the bucket has several for one name. May be repeated.
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
+    topic_id: Vec<Uuid>,
+    /// The number of partitions, if the last ones have no objects.
+    #[arg(long, value_name = "COUNT", requires = "topic")]
+    partitions: Option<u16>,
+    /// By default the number of brokers, up to 3.
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(i16).range(1..))]
+    replication_factor: Option<i16>,
+    /// A setting of the topics. May be repeated. Without one for retention nothing expires.
+    #[arg(long, value_name = "NAME=VALUE")]
+    config: Vec<String>,
+    /// Also restore topics with missing or damaged segments.
+    #[arg(long)]
+    allow_gaps: bool,
+    /// Only print the plan and have the cluster validate it. This is the default.
+    #[arg(long, conflicts_with = "execute")]
+    dry_run: bool,
+    /// Restore the topics. No other cluster may still use their objects.
+    #[arg(long)]
+    execute: bool,
+}
+
+pub fn run(options: &Options, out: &mut dyn Write) -> ToolResult {
+    let client = &mut options.connect.client("chiplog-tiered")?;
+    let bucket = Bucket::open(&options.bucket.store_config)?;
+    let existing = client.all_topics()?;
+    check_brokers(client)?;
+    let segments = bucket.segments()?;
+    let (mut requests, mut partitions, mut known) = (Vec::new(), Vec::new(), Vec::new());
+    for (name, ids) in select(options, &bucket, &segments)? {
+        if let Some(topic) = existing.iter().find(|it| it.name == name) {
+            if !ids.iter().any(|it| it[0].name.topic_id == topic.id) {
+                return Err(ToolError::message(format!(
+                    "The cluster has another topic {name}, with id {}; a client may have created it. Delete it, or \
+                     leave it out with --topic. Nothing was changed.",
+                    topic.id
+                )));
+            }
+            writeln!(out, "Topic {name} with id {} exists already.", topic.id)?;
+            partitions.extend(topic.all_partitions());
+            known.push(topic.id);
+            continue;
+        }
+        let plan = Plan::of(&bucket.store, only_id(name, &ids)?, options.partitions, out)?;
+        partitions
+            .extend((0..plan.topic.num_partitions).map(|it| ClientTopicPartition::new(name, it)));
+        requests.push((validate(client, options, plan.topic, out)?, plan.has_gaps));
+    }
+    if !options.allow_gaps && requests.iter().any(|it| it.1) {
+        return Err(ToolError::message(
+            "Segments are missing or damaged. Put their objects back, or restore the rest with --allow-gaps. Nothing \
+             was changed.",
+        ));
+    }
+    let events = rebuild_metadata::plan(client, &bucket, &known, out)?;
+    ToolError::usage_if(
+        options.topic.is_none() && !events.is_empty() && !requests.is_empty(),
+        "This cluster lacks metadata of its own topics, so the others in the bucket may be another cluster's. Choose \
+         with --topic. Nothing was changed.",
+    )?;
+    if !options.execute {
+        return Ok(writeln!(
+            out,
+            "Nothing was changed. Once no other cluster uses these objects, add --execute."
+        )?);
+    }
+    for (request, _) in requests {
+        let created = send(
+            client,
+            &CreateTopicsRequest {
+                validate_only: false,
+                ..request
+            },
+        )?;
+        writeln!(out, "Created topic {}.", created.name)?;
+    }
+    events
+        .iter()
+        .try_for_each(|it| metadata_topic::write(client, it))?;
+    wait(client, partitions, out)
+}
+
+/// The segments of each id of each chosen name.
+fn select<'a>(
+    options: &Options,
+    bucket: &Bucket,
+    segments: &'a [Stored],
+) -> ToolResult<BTreeMap<&'a str, Vec<&'a [Stored]>>> {
+    let pattern = options.topic.as_deref().unwrap_or(".*");
+    let (filter, mut names) = (TopicFilter::new(pattern)?, BTreeMap::<_, Vec<_>>::new());
+    for topic in by_topic(segments).filter(|it| it.iter().any(Stored::is_uploaded)) {
+        if filter.allows(&topic[0].name.topic)? {
+            names.entry(&*topic[0].name.topic).or_default().push(topic);
+        }
+    }
+    for id in &options.topic_id {
+        let has_id = |topic: &&[Stored]| topic[0].name.topic_id == *id;
+        let ids = names.values_mut().find(|ids| ids.iter().any(has_id));
+        ids.ok_or_else(|| bucket.lacks(&format!("chosen topic with id {id}")))?
+            .retain(has_id);
+    }
+    match names.is_empty() {
+        true => Err(bucket.lacks(&format!("topic that matches {pattern}"))),
+        false => Ok(names),
+    }
+}
+
+fn only_id<'a>(name: &str, ids: &[&'a [Stored]]) -> ToolResult<&'a [Stored]> {
+    if let [only] = ids {
+        return Ok(only);
+    }
+    let ids = ids.iter().map(|it| {
+        format!(
+            "{} (last upload at {})",
+            it[0].name.topic_id,
+            last_upload(it)
+        )
+    });
+    let ids = ids.collect::<Vec<_>>().join(", ");
+    Err(ToolError::message(format!(
+        "The bucket has several topics {name}. Choose one with --topic-id: {ids}."
+    )))
+}
+
+fn check_brokers(client: &mut ToolClusterClient) -> ToolResult {
+    for broker in client.broker_ids() {
+        let resource = DescribeConfigsResource {
+            resource_type: ConfigResourceType::Broker as i8,
+            resource_name: broker.to_string().into(),
+            configuration_keys: Some(vec![SWITCH.into()]),
+        };
+        let request = DescribeConfigsRequest {
+            resources: vec![resource],
+            ..Default::default()
+        };
+        for result in client.retry_at_broker(broker, &request)?.results {
+            ToolClientError::check(result.error_code, result.error_message)?;
+            if !result.configs.iter().any(|it| {
+                it.value
+                    .as_ref()
+                    .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+            }) {
+                return Err(ToolError::message(format!(
+                    "Broker {broker} cannot restore topics: it lacks {SWITCH}=true."
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Adds the settings, and has the cluster validate the request.
+fn validate(
+    client: &mut ToolClusterClient,
+    options: &Options,
+    mut topic: CreatableTopic<'static>,
+    out: &mut dyn Write,
+) -> ToolResult<CreateTopicsRequest<'static>> {
+    let given = key_values(&options.config);
+    let mut settings = BTreeMap::from(SETTINGS);
+    settings.extend(given.iter().map(|(name, value)| (&**name, &**value)));
+    let config = |(name, value): (&str, &str)| CreatableTopicConfig {
+        name: name.to_owned().into(),
+        value: Some(value.to_owned().into()),
+    };
+    topic.configs = settings.clone().into_iter().map(config).collect();
+    let factor = options
+        .replication_factor
+        .unwrap_or(client.broker_ids().len().min(3) as i16);
+    topic.replication_factor = factor;
+    let mut request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: controller_timeout_ms(client),
+        validate_only: true,
+    };
+    let effective = send(client, &request)?.configs.unwrap_or_default();
+    let has_no_limit = effective
+        .iter()
+        .filter(|it| it.name.starts_with("local.retention."))
+        .all(|it| it.value.as_deref() == Some("-2"));
+    if has_no_limit
+        && !given
+            .keys()
+            .any(|it| it.contains("retention.") || it == "remote.log.copy.disable")
+    {
+        settings.extend([LOCAL_RETENTION]);
+        request.topics[0].configs.push(config(LOCAL_RETENTION));
+    }
+    let settings = Vec::from_iter(
+        settings
+            .iter()
+            .map(|(name, value)| format!("{name}={value}")),
+    );
+    writeln!(
+        out,
+        "  Replication factor {factor}, {}",
+        settings.join(", ")
+    )?;
+    Ok(request)
+}
+
+/// A controller that does not know chiplog's fields skips them, and responds with an id of its own.
+fn send(
+    client: &mut ToolClusterClient,
+    request: &CreateTopicsRequest<'_>,
+) -> ToolResult<CreatableTopicResult<'static>> {
+    let result = client.retry(|client| {
+        let result = client.send_to_controller(request)?.topics.pop();
+        let mut result =
+            result.ok_or_else(|| ToolClientError::of(ErrorCode::UnknownServerError))?;
+        Ok(
+            ToolClientError::check_item(result.error_code, result.error_message.take())?
+                .map(|()| result),
+        )
+    })??;
+    if result.topic_id != request.topics[0].chiplog_topic_id {
+        return Err(ToolError::message(
+            "This cluster cannot restore topics: its controller runs Kafka or an earlier release of chiplog.",
+        ));
+    }
+    Ok(result)
+}
+
+fn wait(
+    client: &mut ToolClusterClient,
+    partitions: Vec<ClientTopicPartition>,
+    out: &mut dyn Write,
+) -> ToolResult {
+    let count = partitions.len();
+    let mut waiting =
+        BTreeMap::from_iter(partitions.into_iter().map(|it| (it, OffsetSpec::Latest)));
+    // The client's timeout begins again whenever a partition has become ready.
+    while !waiting.is_empty() {
+        let progress = client.retry(|client| {
+            let ends = client.list_offsets_once(&waiting, ClientIsolationLevel::ReadUncommitted)?;
+            let before = waiting.len();
+            waiting.retain(|at, _| !ends.get(at).is_some_and(Result::is_ok));
+            match waiting.len() < before {
+                true => Ok(()),
+                false => Err(ToolClientError::of(ErrorCode::LeaderNotAvailable)),
+            }
+        });
+        if let Err(error) = progress {
+            note!("WARN {error}");
+            let names = Vec::from_iter(waiting.keys().take(10).map(ToString::to_string)).join(", ");
+            return Err(ToolError::message(format!(
+                "{} of {count} partitions are not ready yet, such as {names}. Their leaders go on, and log what they \
+                 wait for. Repeat the command to wait longer. Deleting a topic would delete its objects.",
+                waiting.len()
+            )));
+        }
+    }
+    Ok(writeln!(out, "Partitions that are ready: {count}")?)
+}
