@@ -127,6 +127,12 @@ pub(crate) fn check_change(
     Err(invalid(text))
 }
 
+/// Checks a broker's defaults for local retention, with which a tiered topic must be possible.
+pub fn check_defaults(sources: &BrokerConfigSources<'_>) -> Result<(), String> {
+    let topic = ConfigOverrides::from([("cleanup.policy".to_owned(), "delete".to_owned())]);
+    check_limits(sources, &topic).map_err(|error| error.message.unwrap_or_default())
+}
+
 fn check_limits(
     sources: &BrokerConfigSources<'_>,
     settings: &ConfigOverrides,

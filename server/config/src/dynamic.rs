@@ -16,6 +16,7 @@ use controller::image::ConfigOverrides;
 use protocol::config_key::{ConfigKey, ConfigUpdateMode};
 use protocol::ids::BrokerId;
 
+use super::describe::BrokerConfigDescriber;
 use super::listeners::parse_protocol_map;
 use super::{
     ConfigError, ListenerEndpoint, ServerConfig, authorizer, keys, listener_security, providers,
@@ -236,7 +237,9 @@ impl ServerConfig {
     fn merged(&self, layers: &[&ConfigOverrides]) -> Result<ServerConfig, ConfigError> {
         let mut given: BTreeMap<String, String> = self.values.given().clone();
         for (name, text) in layers.iter().flat_map(|layer| self.clear_passwords(layer)) {
-            if authorizer::is_authorizer_key(&name) {
+            if authorizer::is_authorizer_key(&name)
+                || super::tiering::is_read_only(self.values.given(), &name)
+            {
                 continue;
             }
             // A synonym with another unit would take precedence over this setting.
@@ -339,6 +342,14 @@ pub fn check_keys(settings: &ConfigOverrides, level: DynamicConfigScope) -> Resu
 /// Checks the change from one configuration to another.
 fn check_steps(now: &ServerConfig, next: &ServerConfig) -> Result<(), String> {
     check_listeners(now, next)?;
+    let retention = |config| {
+        controller::tiered::check_defaults(
+            &BrokerConfigDescriber::new(config, &MetadataImage::default()).sources(),
+        )
+    };
+    if next.tiering.is_some() && retention(now).is_ok() {
+        retention(next)?;
+    }
     for (name, text) in next.values.given() {
         let key = keys::find(name).filter(|key| CONNECTIONS.contains(&key.name));
         let is_new = now.values.given().get(name) != Some(text);
@@ -440,6 +451,29 @@ mod tests {
             image.apply(&record).unwrap();
         }
         image
+    }
+
+    #[test]
+    fn a_timeout_of_tiered_storage_changes_but_not_its_store() {
+        let file = [
+            ("remote.log.storage.system.enable", "true"),
+            ("rsm.config.storage.root", "/srv"),
+        ];
+        let dynamic = [
+            ("remote.list.offsets.request.timeout.ms", "7"),
+            ("rsm.config.key.prefix", "p"),
+        ];
+        let dynamic =
+            ConfigOverrides::from_iter(dynamic.map(|(key, value)| (key.into(), value.into())));
+        let live = ServerConfig::local(file).unwrap().merged(&[&dynamic]);
+        let tiering = live.unwrap().tiering.unwrap();
+        assert_eq!(
+            (
+                tiering.list_offsets_timeout.as_millis(),
+                &*tiering.store.prefix
+            ),
+            (7, "")
+        );
     }
 
     #[test]
