@@ -11,6 +11,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("engine/ring", &[]),
     ("engine", &["text", "protocol", "ring"]),
     ("replication", &["protocol"]),
+    ("replication/tiering", &["protocol"]),
     ("controller/raft", &["protocol"]),
     ("server/coordinator", &["protocol"]),
     ("controller", &["protocol"]),
@@ -39,8 +40,15 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "server/remote",
+        &[
+            "text", "protocol", "security", "ring", "engine", "tiering", "config",
+        ],
+    ),
+    (
         "server",
         &[
+            "remote",
             "metrics",
             "config",
             "zookeeper",
@@ -50,6 +58,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "ring",
             "engine",
             "replication",
+            "tiering",
             "raft",
             "coordinator",
             "controller",
@@ -94,6 +103,8 @@ const LAYERS: &[(&str, &[&str])] = &[
             "coordinator",
             "controller",
             "config",
+            "tiering",
+            "remote",
             "server",
             "client",
             "web",
@@ -167,6 +178,7 @@ const SERVER_PARTS: &[&str] = &[
     "coordination",
     "share",
     "maintenance",
+    "tiered",
     "handle",
     "connection",
     "listeners",

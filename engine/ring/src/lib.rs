@@ -63,5 +63,6 @@ pub use io_interface::KernelIoInterfaceKind;
 pub use offload::{
     COMPUTING_THREADS_MAX, LowPriorityThreadPool, compute, offload, offload_concurrent,
 };
-pub use priority::set_idle_policy;
+pub use page_cache::write_back_and_evict;
+pub use priority::{set_background_policy, set_idle_policy};
 pub use uring_setup::UringSetupError;

@@ -216,6 +216,19 @@ fn read(
     usize::try_from(read).map_err(|_| io::Error::last_os_error())
 }
 
+/// Writes the changed pages of a file to its device, and drops all its pages. This commits no journal, which
+/// appends to other files might wait for, so the file is not durable yet. Blocks.
+pub fn write_back_and_evict(file: &std::fs::File) -> io::Result<()> {
+    let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    // SAFETY: no pointers; the descriptor is open, and a length of 0 is the whole file.
+    if unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, flags) } != 0 {
+        return Err(io::Error::last_os_error());
+    }
+    // SAFETY: as above.
+    unsafe { libc::posix_fadvise(file.as_raw_fd(), 0, 0, libc::POSIX_FADV_DONTNEED) };
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -11,7 +11,7 @@ const TIME_SLICE_NS: u64 = 5_000_000;
 
 /// Lets the thread preempt no other (SCHED_BATCH), and gives it a small share of a busy core. With SCHED_IDLE
 /// that would be 0.3%, and a node at its limit would all but stop compacting.
-pub(crate) fn set_background_policy() -> io::Result<()> {
+pub fn set_background_policy() -> io::Result<()> {
     let attributes = libc::sched_attr {
         size: size_of::<libc::sched_attr>() as u32,
         sched_policy: libc::SCHED_BATCH as u32,

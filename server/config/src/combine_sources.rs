@@ -46,6 +46,7 @@ impl ConfigOverrideWithOrigin {
 pub fn is_known_key(name: &str) -> bool {
     keys::find(name).is_some()
         || keys::is_unused_key_of_kafka_4(name)
+        || keys::tiered_plugins::is_known(name)
         || authorizer::is_authorizer_key(name)
         || is_provider_key(name)
 }
@@ -91,7 +92,10 @@ impl ServerConfig {
             origins.set_by_option(&setting.origin, [&setting.key].into_iter());
             given.insert(setting.key, setting.value);
         }
-        let unresolved = providers::resolve(&mut given, providers::has_effect)?;
+        let written = given.clone();
+        let has_effect =
+            |key: &str| providers::has_effect(key) || super::tiering::is_used(&written, key);
+        let unresolved = providers::resolve(&mut given, has_effect)?;
         name_node_both_ways(&mut given);
         let mut ignored = kraft::remove_zookeeper_keys(&mut given);
         ignored.extend(super::kraft_controller::keep_standalone(&mut given));

@@ -99,7 +99,10 @@ pub(super) fn offsets_codec(values: &ValidatedConfigValues) -> Option<Compressio
 }
 
 /// The settings with which the internal topics are created.
-pub(super) fn internal_topics(values: &ValidatedConfigValues) -> InternalTopicSettings {
+pub(super) fn internal_topics(
+    values: &ValidatedConfigValues,
+    tiering: Option<&super::TieringConfig>,
+) -> InternalTopicSettings {
     let int = |name| i32::try_from(values.whole(name)).expect("an INT key");
     let short = |name| i16::try_from(values.whole(name)).expect("a SHORT key");
     let given = |name| values.is_given(name).then(|| short(name));
@@ -111,6 +114,7 @@ pub(super) fn internal_topics(values: &ValidatedConfigValues) -> InternalTopicSe
         transaction_replication_factor: short("transaction.state.log.replication.factor"),
         transaction_segment_bytes: int("transaction.state.log.segment.bytes"),
         transaction_min_isr: int("transaction.state.log.min.isr"),
+        remote_log: tiering.map(|it| it.metadata),
         share: ShareTopicSettings {
             partitions: int("share.coordinator.state.topic.num.partitions"),
             replication_factor: given("share.coordinator.state.topic.replication.factor"),

@@ -34,7 +34,8 @@ pub(super) fn read(path: &Path) -> Result<ServerProperties, ConfigError> {
         path: path.into(),
         reason,
     };
-    let file = PropertiesFile::parse(&bytes, |key| keys::find(key).is_some()).map_err(reject)?;
+    let is_known = |key: &str| keys::find(key).is_some() || keys::tiered_plugins::is_known(key);
+    let file = PropertiesFile::parse(&bytes, is_known).map_err(reject)?;
     let origins = file.origins(path);
     let mut given = file.values;
     if let Some(first) = file.warnings.first().filter(|_| given.is_empty()) {
@@ -42,7 +43,7 @@ pub(super) fn read(path: &Path) -> Result<ServerProperties, ConfigError> {
         return Err(reject(reason));
     }
     if let Some(first) = given.keys().next()
-        && given.keys().all(|key| keys::find(key).is_none())
+        && !given.keys().any(|key| is_known(key))
     {
         let reason =
             format!("none of its keys is one of server.properties, the first is '{first}'");

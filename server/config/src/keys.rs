@@ -19,6 +19,7 @@ mod secrets;
 mod share_and_streams;
 mod ssl;
 mod tiered;
+pub(crate) mod tiered_plugins;
 mod transaction;
 mod zookeeper;
 

@@ -9,7 +9,7 @@
 //! `unsupported_features` rejects what chiplog lacks, `warnings` and `misspelled_keys` name what is ignored,
 //! `zk_mode_hints` detects a forgotten `zookeeper.connect`, `dynamic` applies settings that are changed at
 //! run time, `zookeeper` has the settings of ZooKeeper mode and `zookeeper_tls` those of its connections,
-//! `kraft` has those of KRaft mode and `kraft_controller` those of its controller role,
+//! `kraft` has those of KRaft mode and `kraft_controller` those of its controller role, `tiering` those of tiered storage,
 //! `describe` serves DescribeConfigs, and `topic_log` derives the configuration of a log.
 //!
 //! Nothing here opens a socket, or changes a data directory. Invariant: a `ServerConfig` is completely validated; no
@@ -52,6 +52,7 @@ mod share_groups;
 pub mod stored_passwords;
 mod streams_groups;
 pub mod throttled_replicas;
+pub mod tiering;
 pub mod topic_log;
 mod unapplied_security;
 mod unsupported_features;
@@ -89,6 +90,7 @@ pub use replication::ReplicationSettings;
 pub use request_versions::ReplicaFetcherRequestVersions;
 pub use share_groups::{ShareCoordinatorSettings, ShareGroupSettings};
 pub use streams_groups::StreamsGroupSettings;
+pub use tiering::TieringConfig;
 pub use zk_controller::ZkControllerSettings;
 pub use zookeeper::ZooKeeperSettings;
 pub use zookeeper_tls::ZooKeeperTlsSettings;
@@ -195,6 +197,9 @@ pub struct ServerConfig {
     pub replication: ReplicationSettings,
     /// The settings that apply while this broker is the controller in ZooKeeper mode.
     pub controller: ZkControllerSettings,
+
+    /// `None` without `remote.log.storage.system.enable`, and on a node that is only a controller.
+    pub tiering: Option<TieringConfig>,
 
     /// The metadata log and its snapshots.
     pub metadata_log: MetadataLogSettings,

@@ -1,7 +1,6 @@
 //! Creates a validated [`ServerConfig`] from the given settings.
 //!
-//! If ignoring an unsupported feature would be unsafe, the node does not start (`unsupported_features`): tiered
-//! storage, Java's policies.
+//! If ignoring an unsupported feature would be unsafe, the node does not start (`unsupported_features`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -377,6 +376,7 @@ fn build(
     warnings.extend(listener_security::warnings(v, &listeners));
     let listener_security = listener_security::read(v, &listeners, inter_broker)?;
     unapplied_security::check(v, &listener_security)?;
+    let tiering = super::TieringConfig::of(v)?;
     Ok(ServerConfig {
         warnings,
         origins: ConfigKeySourceLocations::default(),
@@ -421,7 +421,8 @@ fn build(
         default_replication_factor: v.whole("default.replication.factor") as i16,
         auto_create_topics_enable: v.flag("auto.create.topics.enable"),
         delete_topic_enable: v.flag("delete.topic.enable"),
-        internal_topics: coordinators::internal_topics(v),
+        internal_topics: coordinators::internal_topics(v, tiering.as_ref()),
+        tiering,
         num_recovery_threads_per_data_dir: v.count("num.recovery.threads.per.data.dir"),
         log_retention_check_interval: v.millis("log.retention.check.interval.ms"),
         log_initial_task_delay: v.millis("log.initial.task.delay.ms"),

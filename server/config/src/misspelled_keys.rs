@@ -12,10 +12,9 @@ pub(super) fn nearest(unknown: &str) -> Option<&'static str> {
     if unknown.len() > KEY_LETTERS_MAX {
         return None;
     }
-    let distances = keys::all().iter().map(|key| {
-        let known = letters(key.name);
-        (distance(&unknown, &known), key.name)
-    });
+    let names = keys::all().iter().map(|key| key.name);
+    let names = names.chain(keys::tiered_plugins::names());
+    let distances = names.map(|name| (distance(&unknown, &letters(name)), name));
     let (distance, name) = distances.min()?;
     (distance <= (unknown.len() / 5).clamp(1, 3)).then_some(name)
 }

@@ -12,7 +12,7 @@ use super::{ConfigError, authorizer, keys};
 /// the reference's own text, also as a password.
 pub(super) fn resolve(
     given: &mut BTreeMap<String, String>,
-    is_needed: fn(&str) -> bool,
+    is_needed: impl Fn(&str) -> bool,
 ) -> Result<Vec<String>, ConfigError> {
     let unresolved = config_providers::resolve(given);
     match unresolved.iter().find(|it| is_needed(&it.key)) {

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use controller::topics::internal::RemoteLogTopicSettings;
+use protocol::config_key::ConfigUpdateMode;
 
 pub use self::s3::{AccessKey, Credentials, S3Config};
 pub use self::store::{Backend, Compression, CustomFields, StoreConfig};
@@ -108,6 +109,12 @@ fn is_on(given: &BTreeMap<String, String>) -> bool {
 /// Whether a key is one of the plugins', and has an effect with these settings.
 pub(super) fn is_used(given: &BTreeMap<String, String>, key: &str) -> bool {
     is_on(given) && tiered_plugins::find(&with_default_prefix(given, key)).is_some()
+}
+
+/// Whether a key is one of the plugins' that only the file can set. A client must not redirect the store.
+pub(super) fn is_read_only(given: &BTreeMap<String, String>, key: &str) -> bool {
+    let row = tiered_plugins::find(&with_default_prefix(given, key));
+    row.is_some_and(|it| it.update == ConfigUpdateMode::ReadOnly)
 }
 
 /// The name of a key in the plugins' table.

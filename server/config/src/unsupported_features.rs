@@ -10,12 +10,6 @@ pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
         None if kraft::is_in_kraft_mode(values.given()) => {}
         None => check_stands_alone(values)?,
     }
-    if values.flag("remote.log.storage.system.enable") {
-        return reject(
-            "remote.log.storage.system.enable: tiered storage is not supported. Remove the key if this node has no \
-             replica of a topic with remote.storage.enable=true; otherwise see docs/migrate-from-kafka.md",
-        );
-    }
     for key in [
         "create.topic.policy.class.name",
         "alter.config.policy.class.name",

@@ -18,7 +18,10 @@ pub(super) fn all(
     log_dirs: &[PathBuf],
     inter_broker: &str,
 ) -> Vec<String> {
-    let unknown = values.unknown().filter(|name| !super::is_known_key(name));
+    let is_for_tiering = |name: &str| super::tiering::is_used(values.given(), name);
+    let unknown = values
+        .unknown()
+        .filter(|name| !super::is_known_key(name) && !is_for_tiering(name));
     let mut warnings: Vec<String> = unknown.map(unknown_key).collect();
     warnings.extend(authorizer::warnings(values));
     warnings.extend(stored_passwords::warning(values));
@@ -36,6 +39,7 @@ pub(super) fn all(
         let key = keys::find(name);
         key.is_some_and(|key| !keys::has_effect(key) || kraft::is_unused_key(values, key.name))
             || (key.is_none() && keys::is_unused_key_of_kafka_4(name))
+            || (keys::tiered_plugins::is_known(name) && !is_for_tiering(name))
     });
     let idle: Vec<&str> = idle.map(|name| &**name).collect();
     if !idle.is_empty() {

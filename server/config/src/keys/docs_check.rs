@@ -10,7 +10,7 @@ use test_support::assert_current;
 use super::*;
 
 /// The node's settings by subject, in the order of the document.
-const SUBJECTS: [(&str, &[&[ConfigKey]]); 12] = [
+const SUBJECTS: [(&str, &[&[ConfigKey]]); 13] = [
     ("Only in chiplog", &[chiplog_only::KEYS]),
     ("Node and metadata", &[identity::KEYS]),
     ("Members of a ZooKeeper cluster", &[zookeeper::KEYS]),
@@ -27,11 +27,9 @@ const SUBJECTS: [(&str, &[&[ConfigKey]]); 12] = [
         &[transaction::KEYS],
     ),
     ("Log directories and replicas", &[replication::KEYS]),
+    ("Tiered storage", &[tiered::KEYS, tiered_plugins::KEYS]),
     ("Set at run time only", &[DYNAMIC_ONLY]),
-    (
-        "Not supported yet",
-        &[quota::KEYS, sasl::KEYS, ssl::KEYS, tiered::KEYS],
-    ),
+    ("Not supported yet", &[quota::KEYS, sasl::KEYS, ssl::KEYS]),
 ];
 
 /// Values that mean "no limit".

@@ -7,13 +7,13 @@ use protocol::config_key::ConfigKey;
 use protocol::config_key::ConfigType::{Boolean, Int, List, Long, Password, Short, String as Text};
 use protocol::config_key::ConfigValidator::{Any, AtLeast, Between, ListOf};
 
-use super::{READ_ONLY, row};
+use super::{CLUSTER_WIDE, READ_ONLY, row};
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = &[
-    row("follower.fetch.last.tiered.offset.enable", Boolean, Some("false"), Any, READ_ONLY,
+    row("follower.fetch.last.tiered.offset.enable", Boolean, Some("false"), Any, CLUSTER_WIDE,
         "An empty replica that skips remote records also skips those that its leader has in both tiers."),
-    row("remote.list.offsets.request.timeout.ms", Long, Some("30000"), AtLeast(1), READ_ONLY,
+    row("remote.list.offsets.request.timeout.ms", Long, Some("30000"), AtLeast(1), CLUSTER_WIDE,
         "How long ListOffsets waits for the store."),
     row("rlmm.config.remote.log.metadata.topic.min.isr", Short, Some("2"), AtLeast(1), READ_ONLY,
         "`min.insync.replicas` of `__remote_log_metadata` when it is created; at most its replicas."),

@@ -163,7 +163,7 @@ impl Search {
             .partition(|it| it.start <= local_start);
         if own.log_start == own.start
             && shard
-                .config
+                .borrow_live()
                 .tiering
                 .as_ref()
                 .is_some_and(|it| it.skips_all_tiered)

@@ -1,0 +1,118 @@
+//! Runs futures on a thread of the store, for callers on any executor.
+
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::Thread;
+
+use futures_util::StreamExt;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+
+use crate::{ErrorKind, Result};
+
+/// For files and host names. They inherit the CPUs and the priority of the worker, which starts them.
+const BLOCKING_THREADS_MAX: usize = 16;
+/// How many small requests one caller sends at once.
+pub(crate) const PARALLEL_MAX: usize = 16;
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Priority {
+    Normal,
+    Background,
+}
+
+/// A thread with a runtime. It ends when this is dropped.
+pub(crate) struct Worker {
+    pub handle: Handle,
+    _stop: oneshot::Sender<()>,
+}
+
+impl Worker {
+    pub fn start(name: &str, priority: Priority) -> io::Result<Worker> {
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .thread_name(name)
+            .max_blocking_threads(BLOCKING_THREADS_MAX)
+            .build()?;
+        let handle = runtime.handle().clone();
+        let (stop, stopped) = oneshot::channel();
+        ring::affinity::spawn_unpinned(name, move || {
+            if priority == Priority::Background {
+                // Where this is denied, the work has the normal priority.
+                let _ = ring::set_background_policy();
+            }
+            // object_store would log each retry. Callers log the final errors, at a limited rate.
+            let _silence = tracing::dispatcher::set_default(&tracing::Dispatch::none());
+            let _ = runtime.block_on(stopped);
+            runtime.shutdown_background();
+        })?;
+        Ok(Worker {
+            handle,
+            _stop: stop,
+        })
+    }
+
+    /// Runs `work` on the thread, until it ends or the returned future is dropped.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = Result<T>> + Send + 'static,
+    ) -> Result<T> {
+        let (mut sender, receiver) = oneshot::channel();
+        let work = Box::pin(work);
+        spawn(&self.handle, async move {
+            tokio::select! {
+                result = work => drop(sender.send(result)),
+                () = sender.closed() => {}
+            }
+        });
+        receiver.await.unwrap_or_else(stopped)
+    }
+}
+
+/// All tasks have one type, so that the runtime's code is compiled once.
+pub(crate) fn spawn(handle: &Handle, task: impl Future<Output = ()> + Send + 'static) {
+    handle.spawn(futures_util::FutureExt::boxed(task));
+}
+
+/// Runs a call that blocks beside the worker that awaits it.
+pub(crate) async fn unblock<T: Send + 'static>(
+    call: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let (sender, receiver) = oneshot::channel();
+    let call: Box<dyn FnOnce() + Send> = Box::new(|| drop(sender.send(call())));
+    tokio::task::spawn_blocking(call);
+    receiver.await.unwrap_or_else(stopped)
+}
+
+/// The result of work that was dropped with its runtime.
+pub(crate) fn stopped<T, E>(_: E) -> Result<T> {
+    Err(ErrorKind::Unavailable.because("the store's thread has stopped"))
+}
+
+/// Awaits up to 16 futures at a time, and returns their outputs in order.
+pub async fn in_parallel<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F::Output> {
+    futures_util::stream::iter(futures)
+        .buffered(PARALLEL_MAX)
+        .collect()
+        .await
+}
+
+/// Waits for a future of the store on a thread without an executor.
+pub fn block_on<T>(future: impl Future<Output = T>) -> T {
+    struct Unpark(Thread);
+    impl Wake for Unpark {
+        fn wake(self: Arc<Self>) {
+            self.0.unpark();
+        }
+    }
+    let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
+    let mut future = pin!(future);
+    loop {
+        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            Poll::Ready(output) => return output,
+            Poll::Pending => std::thread::park(),
+        }
+    }
+}
