@@ -265,10 +265,10 @@ fn unavailable(request: &Head) -> String {
 }
 
 /// The first line and the headers of a message, with the empty line after them.
-struct Head(String);
+pub(crate) struct Head(String);
 
 impl Head {
-    fn word(&self, index: usize) -> &str {
+    pub(crate) fn word(&self, index: usize) -> &str {
         self.0.split(' ').nth(index).unwrap_or_default()
     }
 
@@ -285,10 +285,10 @@ impl Head {
 }
 
 /// The connection to a client or to the server.
-struct Peer(BufReader<TcpStream>);
+pub(crate) struct Peer(BufReader<TcpStream>);
 
 impl Peer {
-    fn new(stream: TcpStream) -> io::Result<Peer> {
+    pub(crate) fn new(stream: TcpStream) -> io::Result<Peer> {
         stream.set_nodelay(true)?;
         Ok(Peer(BufReader::with_capacity(BUFFER_BYTES, stream)))
     }
@@ -297,7 +297,7 @@ impl Peer {
         self.0.get_mut().write_all(text.as_bytes())
     }
 
-    fn read_head(&mut self) -> io::Result<Head> {
+    pub(crate) fn read_head(&mut self) -> io::Result<Head> {
         let mut text = String::new();
         while !text.ends_with("\r\n\r\n") {
             if self.0.read_line(&mut text)? == 0 {
@@ -307,7 +307,7 @@ impl Peer {
         Ok(Head(text))
     }
 
-    fn copy_body(&mut self, head: &Head, to: &mut impl Write) -> io::Result<()> {
+    pub(crate) fn copy_body(&mut self, head: &Head, to: &mut impl Write) -> io::Result<()> {
         if head.value("transfer-encoding") != Some("chunked") {
             return self.copy(head.length(), to);
         }

@@ -3,13 +3,15 @@
 //! It verifies signed requests, and also accepts the unsigned ones that this module sends.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, thread};
+
+use crate::http_proxy::Peer;
 
 /// The only access key that the server knows.
 pub const ACCESS_KEY: &str = "dummy";
@@ -79,27 +81,16 @@ impl SeaweedFs {
             .stdout(output.try_clone()?)
             .stderr(output)
             .spawn()?;
-        let (server, begin) = (
-            SeaweedFs {
-                supervisor,
-                port: ports[0],
-            },
-            Instant::now(),
-        );
-        let wait_for = |step: &dyn Fn() -> io::Result<()>| {
-            while let Err(error) = step() {
-                if begin.elapsed() > TIMEOUT {
-                    let output = fs::read_to_string(&log)?;
-                    return Err(io::Error::other(format!(
-                        "SeaweedFS does not start: {error}\n{output}"
-                    )));
-                }
-                thread::park_timeout(Duration::from_millis(100));
-            }
-            Ok(())
+        let server = SeaweedFs {
+            supervisor,
+            port: ports[0],
         };
-        wait_for(&|| server.create_bucket("probe"))?;
-        wait_for(&|| server.request("PUT", "probe/object", &[0; 4096]).map(drop))?;
+        if let Err(error) = server.create_bucket("probe") {
+            let output = fs::read_to_string(&log)?;
+            return Err(io::Error::other(format!(
+                "SeaweedFS does not start: {error}\n{output}"
+            )));
+        }
         Ok(server)
     }
 
@@ -108,9 +99,12 @@ impl SeaweedFs {
         self.port
     }
 
-    /// Creates an empty bucket.
+    /// Creates an empty bucket, and waits until it stores objects: soon after the start the server delays or refuses that.
     pub fn create_bucket(&self, bucket: &str) -> io::Result<()> {
-        self.request("PUT", bucket, &[]).map(drop)
+        let probe = format!("{bucket}/probe");
+        self.put_when_ready(bucket, &[])?;
+        self.put_when_ready(&probe, &[0; 4096])?;
+        self.request("DELETE", &probe, &[]).map(drop)
     }
 
     /// The keys of a bucket. They must need no escaping in XML or URLs.
@@ -122,6 +116,7 @@ impl SeaweedFs {
             let page = String::from_utf8_lossy(&page);
             let listed = page.split("<Key>").filter_map(|it| it.split_once("</Key>"));
             keys.extend(listed.map(|(key, _)| key.to_owned()));
+            assert!(page.contains("<IsTruncated>"), "a listing: {page}");
             if !page.contains("<IsTruncated>true") {
                 return Ok(keys);
             }
@@ -132,20 +127,36 @@ impl SeaweedFs {
     pub fn request(&self, method: &str, path: &str, body: &[u8]) -> io::Result<Vec<u8>> {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port))?;
         stream.set_read_timeout(Some(TIMEOUT))?;
-        // With HTTP/1.0 the response has no chunks, and ends with the connection.
+        // With HTTP/1.0 the response has no chunks.
         let length = body.len();
         let head = format!(
             "{method} /{path} HTTP/1.0\r\nHost: 127.0.0.1\r\nContent-Length: {length}\r\n\r\n"
         );
         stream.write_all(&[head.as_bytes(), body].concat())?;
-        let mut response = Vec::new();
-        stream.read_to_end(&mut response)?;
-        if !response.starts_with(b"HTTP/1.0 2") {
-            let text = String::from_utf8_lossy(&response);
-            return Err(io::Error::other(format!("{method} /{path}: {text}")));
+        // The server may close the connection only minutes after its response.
+        let (mut server, mut content) = (Peer::new(stream)?, Vec::new());
+        let response = server.read_head()?;
+        server.copy_body(&response, &mut content)?;
+        let status = response.word(1);
+        if !status.starts_with('2') {
+            let text = String::from_utf8_lossy(&content);
+            return Err(io::Error::other(format!(
+                "{method} /{path}: {status} {text}"
+            )));
         }
-        let head_end = response.windows(4).position(|it| it == b"\r\n\r\n");
-        Ok(response.split_off(head_end.ok_or(ErrorKind::UnexpectedEof)? + 4))
+        Ok(content)
+    }
+
+    fn put_when_ready(&self, path: &str, body: &[u8]) -> io::Result<()> {
+        let begin = Instant::now();
+        loop {
+            match self.request("PUT", path, body) {
+                Err(_) if begin.elapsed() < TIMEOUT => {
+                    thread::park_timeout(Duration::from_millis(100))
+                }
+                result => return result.map(drop),
+            }
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Leaders change while they copy, and by unclean elections, after which the store has two branches of the log.
 
 use chiplog_tests::cluster::Cluster;
+use chiplog_tests::node::Target::{self, Chiplog};
 use chiplog_tests::tiered::{self, Fault, Log, Store};
 
 #[test]
@@ -65,9 +66,9 @@ pub fn elect_uncleanly(cluster: &mut Cluster, common_batches: usize) -> Log {
 }
 
 /// The winner writes `more_batches` before the loser returns.
-fn assert_lost_branch_is_hidden(common_batches: usize, more_batches: usize) {
+pub fn assert_lost_branch_is_hidden(third: Target, common_batches: usize, more_batches: usize) {
     let store = Store::directory();
-    let mut cluster = tiered::cluster(&store, 3);
+    let mut cluster = tiered::cluster_of(&store, &[Chiplog, Chiplog, third], &|_, setup| setup);
     let mut log = elect_uncleanly(&mut cluster, common_batches);
     log.write(&cluster[2], more_batches);
     log.wait_until_tiered(&cluster[2]);
@@ -87,15 +88,15 @@ fn assert_lost_branch_is_hidden(common_batches: usize, more_batches: usize) {
 
 #[test]
 fn an_unclean_election_hides_a_shorter_branch() {
-    assert_lost_branch_is_hidden(30, 85);
+    assert_lost_branch_is_hidden(Chiplog, 30, 85);
 }
 
 #[test]
 fn an_unclean_election_hides_a_longer_branch() {
-    assert_lost_branch_is_hidden(30, 2);
+    assert_lost_branch_is_hidden(Chiplog, 30, 2);
 }
 
 #[test]
 fn an_unclean_election_hides_a_branch_from_the_end_of_a_segment() {
-    assert_lost_branch_is_hidden(40, 25);
+    assert_lost_branch_is_hidden(Chiplog, 40, 25);
 }

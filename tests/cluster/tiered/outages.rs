@@ -78,19 +78,28 @@ fn cut_bodies_give_no_wrong_record() {
     let store = Store::s3();
     let node = tiered::node(&store);
     let mut log = Log::create(&node, "t");
-    // The first upload and the first download of each object are cut. Another attempt at a copy has another id.
+    // The first upload and the first download of each object are cut.
     let mut seen = HashSet::new();
     store.proxy().fail(move |request| {
-        let name = request.target.rsplit('/').next()?;
-        let object = (name.split_once('-')?.0, name.split_once('.')?.1);
-        seen.insert(format!("{} {object:?}", request.method))
+        seen.insert((request.method.clone(), request.target.clone()))
             .then_some(Fault::CutBody)
     });
     log.write_aborted(&node, &node, 25);
     log.tier(&node, 1);
     log.assert_complete(&node);
     log.assert_found_by_time(&node);
-    assert!(store.proxy().faults() >= 12, "six objects, both ways");
+    let requests = store.proxy().take_requests();
+    for method in ["PUT", "GET"] {
+        for suffix in tiered::SUFFIXES {
+            let alike = Vec::from_iter(
+                requests
+                    .iter()
+                    .filter(|it| it.method == method && it.target.ends_with(suffix)),
+            );
+            let repeats = alike.iter().filter(|it| it.target == alike[0].target);
+            assert!(repeats.count() > 1, "{method} of {suffix} is repeated");
+        }
+    }
 }
 
 /// Restarts a node with a wrong value, of which a log line must have `named`, and then with the right one.
