@@ -208,6 +208,7 @@ mod tests {
             transaction_replication_factor: 1,
             transaction_segment_bytes: 1 << 20,
             transaction_min_isr: 1,
+            remote_log: None,
             share: Default::default(),
         };
         let adoption = adopt(image, NODE, found, &internal, &mut counted());

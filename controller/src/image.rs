@@ -98,6 +98,8 @@ pub struct MetadataImage {
     delegation_tokens: Arc<CopyOnWriteSortedMap<String, Arc<DelegationToken>>>,
     preserved: Arc<preserved_records::ScramAndQuotaMetadataRecords>,
     hashed_partitions: Arc<BTreeMap<String, usize>>,
+    /// Oldest first. Snapshots do not have them.
+    removed_tiered_topics: Arc<std::collections::VecDeque<Uuid>>,
 }
 
 impl MetadataImage {
@@ -117,6 +119,11 @@ impl MetadataImage {
     /// The number of partitions to which the keys of an internal topic are mapped, if it was set.
     pub fn hashed_partitions(&self, topic: &str) -> Option<usize> {
         self.hashed_partitions.get(topic).copied()
+    }
+
+    /// Whether the removal of this topic was replayed, at a time when it may have had remote segments.
+    pub fn was_tiered_and_removed(&self, topic: Uuid) -> bool {
+        self.removed_tiered_topics.contains(&topic)
     }
 
     /// The id of the cluster, as in `meta.properties`.

@@ -42,6 +42,7 @@ use crate::metadata::store::MetadataStore;
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
 use crate::node::SharedNodeState;
 use crate::node::kraft_status::KraftBrokerStatus;
+use crate::node::remote_logs::RemoteLogs;
 use crate::shard::Shard;
 use crate::start::kraft_broker::KraftThreadHandles;
 use crate::start::load_logs::ShardAssignedLog;
@@ -91,14 +92,16 @@ fn start_and_run(
     if config.inline_segment_writes {
         ring::file::prefer_inline_writes();
     }
+    let remote = RemoteLogs::start(&config)?;
     let prepared = match (config.zookeeper.clone(), config.kraft.clone()) {
-        (None, None) => standalone::prepare(config, credentials, monitor)?,
+        (None, None) => standalone::prepare(config, remote, credentials, monitor)?,
         (None, Some(settings)) => {
             unsupported::check_kraft(&config, &settings, interface)?;
             if let Some(own) = settings.controller.as_ref().filter(|it| !it.is_combined) {
                 return kraft_controller::run_alone(&config, (&settings, own), interface, monitor);
             }
-            match kraft_broker::prepare(config, &settings, interface, credentials, monitor)? {
+            match kraft_broker::prepare(config, remote, &settings, interface, credentials, monitor)?
+            {
                 Some(prepared) => prepared,
                 None => return Ok(()),
             }

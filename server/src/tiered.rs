@@ -133,7 +133,9 @@ async fn run_rounds(shard: Rc<Shard>) {
         }
         copy::discard_abandoned(&shard);
         if shard.id == METADATA_SHARD {
-            remote(&shard).counters.retain(|id| shard.image().topic_by_id(id).is_some());
+            remote(&shard)
+                .counters
+                .retain(|id| shard.image().topic_by_id(id).is_some());
         }
         ring::timer::sleep(settings(&shard).task_interval).await;
     }

@@ -38,6 +38,7 @@ fn on_shards(source: &Source) -> bool {
         "server/config/src/",
         "server/zookeeper/src/",
         "replication/src/",
+        "replication/tiering/src/",
         "controller/raft/src/",
         "controller/src/",
         "server/coordinator/src/",
@@ -50,6 +51,7 @@ fn on_shards(source: &Source) -> bool {
 fn pure(source: &Source) -> bool {
     [
         "replication/src/",
+        "replication/tiering/src/",
         "controller/raft/src/",
         "controller/src/",
         "server/coordinator/src/",

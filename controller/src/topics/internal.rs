@@ -1,6 +1,8 @@
 //! The internal topics, which are created when a client first needs them.
 
-use protocol::topic_name::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
+use protocol::topic_name::{
+    CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE, TRANSACTION_STATE,
+};
 
 use crate::topics::create::NewTopic;
 
@@ -23,6 +25,21 @@ pub struct InternalTopicSettings {
     pub transaction_min_isr: i32,
     /// `share.coordinator.state.topic.*`.
     pub share: ShareTopicSettings,
+    /// `rlmm.config.remote.log.metadata.topic.*`, if tiered storage is on.
+    pub remote_log: Option<RemoteLogTopicSettings>,
+}
+
+/// The settings of `__remote_log_metadata`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RemoteLogTopicSettings {
+    /// `num.partitions`.
+    pub partitions: i32,
+    /// `replication.factor`.
+    pub replication_factor: i16,
+    /// `min.isr`.
+    pub min_isr: i16,
+    /// `retention.ms`.
+    pub retention_ms: i64,
 }
 
 /// The settings of `__share_group_state`.
@@ -77,6 +94,19 @@ pub fn new_topic(name: &str, settings: &InternalTopicSettings) -> NewTopic {
             set("retention.bytes", &-1);
             set("retention.ms", &-1);
             set("segment.bytes", &share.segment_bytes);
+        }
+        REMOTE_LOG_METADATA => {
+            if let Some(remote_log) = settings.remote_log {
+                topic.partitions = remote_log.partitions;
+                topic.replication_factor = remote_log.replication_factor;
+                set("cleanup.policy", &"delete");
+                set("min.insync.replicas", &remote_log.min_isr);
+                set("retention.ms", &remote_log.retention_ms);
+                // Kafka leaves these to the broker's defaults. A lost record hides a segment whose local copies are deleted.
+                set("flush.messages", &1);
+                set("retention.bytes", &-1);
+                set("unclean.leader.election.enable", &"false");
+            }
         }
         _ => {}
     }

@@ -452,6 +452,7 @@ fn internal_topics_have_their_own_settings() {
         transaction_replication_factor: 1,
         transaction_segment_bytes: 100,
         transaction_min_isr: 1,
+        remote_log: None,
         share: Default::default(),
     };
     let mut image = image_with(1);

@@ -117,12 +117,12 @@ impl PlannedCopy {
 
     /// Opens and reads the files. Blocking. Fails if the segment has left the log meanwhile.
     pub fn run(self) -> io::Result<SegmentToCopy> {
-        let opened = self.open();
+        let opened = self.prepare();
         self.sealed[self.at].file_state.require_in_log()?;
         opened
     }
 
-    fn open(&self) -> io::Result<SegmentToCopy> {
+    fn prepare(&self) -> io::Result<SegmentToCopy> {
         let segment = &self.sealed[self.at];
         let log = segment.open_blocking(SegmentFileKind::Log, |path| disk::open_to_read(path))?;
         let epochs = self.own_epochs(segment, &log)?;

@@ -34,8 +34,8 @@ pub use failure::ReadFailure;
 use failure::{Failure, LastErrors};
 use remote_log::RemoteLog;
 
-/// The error of a read that has failed. Clients retry after it, and keep their positions.
-pub const STORE_ERROR: ErrorCode = ErrorCode::KafkaStorageError;
+/// The error of a read during an outage. Clients retry after it, and keep their positions.
+const STORE_ERROR: ErrorCode = ErrorCode::KafkaStorageError;
 /// That error is returned no sooner than this, since some clients retry at once.
 pub const ERROR_DELAY: Duration = Duration::from_millis(500);
 /// How long the result of a download is kept. A failed one is not repeated before.
@@ -60,7 +60,7 @@ pub enum StoreWait {
     /// Since this time, because the last result was dropped before its consumer fetched again. That would repeat for as
     /// long as other partitions have records, so the fetch waits for this download even then.
     DownloadingAgain(Instant),
-    Failed,
+    Failed(ErrorCode),
 }
 
 pub struct RemoteRecords {

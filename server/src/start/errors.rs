@@ -45,6 +45,9 @@ pub enum BrokerStartOrRunError {
     /// The node cannot serve its data.
     #[error("{0}. No file was changed")]
     Unsupported(#[from] super::unsupported::Unsupported),
+    /// The settings of the store are incomplete.
+    #[error("tiered storage: {0}")]
+    Store(#[from] remote::Error),
     /// A log directory cannot be used.
     #[error(transparent)]
     Directories(#[from] LogDirectoriesError),

@@ -41,6 +41,8 @@ use crate::zk::reregister_and_reload;
 const OBSERVERS: &[&dyn ReplicaRoleChangeListener] = &[
     &CoordinatorLeadershipListener,
     &crate::share::LeadershipListener,
+    &crate::tiered::LeadershipListener,
+    &crate::tiered::restore::LeadershipListener,
     &FetcherHook,
     &LogDirMoveCanceller,
 ];
@@ -161,6 +163,7 @@ fn run_shard(
         ring::spawn(busy_logs::watch_forever(shard.clone()));
         ring::spawn(reopen_logs::reopen_forever(shard.clone()));
         inter_broker::start(&shard);
+        crate::tiered::start(&shard);
         monitor.start_timers(&shard);
         if let Some(listeners) = listeners {
             if let Some(joined) = joined {

@@ -24,10 +24,12 @@ use crate::metadata::{assign_directories, startup_records, store};
 use crate::monitor::NodeHealthAndMetricsSource;
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::MetadataMode;
+use crate::node::remote_logs::RemoteLogs;
 
 /// Opens everything that the shards need.
 pub fn prepare(
     config: ServerConfig,
+    remote: Option<RemoteLogs>,
     credentials: &BootstrapScramCredentials,
     monitor: &NodeHealthAndMetricsSource,
 ) -> Result<BrokerStateBeforeShardsStart, BrokerStartOrRunError> {
@@ -67,7 +69,8 @@ pub fn prepare(
         is_replica(&image, config.node_id, partition, topic_id)
     };
     let found = load_logs::load(&config, &directories, &image, &is_own, monitor)?;
-    let node = SharedNodeState::new(config, MetadataMode::Standalone, directories, &image);
+    let mut node = SharedNodeState::new(config, MetadataMode::Standalone, directories, &image);
+    node.remote = remote;
     node.listener_security.set_all(security);
     let logs = found.assign_replicas(&node, &image);
     let assigned = misrecorded_directories(&node, &image, &logs);

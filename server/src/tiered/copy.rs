@@ -14,10 +14,11 @@ use tiering::{EpochStart, Event, PartitionId, Segment, SegmentId, State};
 
 use super::queue::Next;
 use super::{Error, Tiered, expire, leads, remote, report, update_tiered_end, writer};
+use crate::clock;
+use crate::entropy;
 use crate::node::remote_counters::Count;
 use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
-use crate::{clock, entropy};
 
 /// How often an upload checks that it is still needed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -32,7 +33,9 @@ pub async fn next_segment(shard: &Rc<Shard>, partition: &Rc<Partition>) -> Next 
     };
     let error = result.as_ref().err().filter(|_| may_copy(shard, partition));
     if error.is_some() {
-        remote(shard).counters.add(partition.key.topic_id, Count::CopyErrors, 1);
+        remote(shard)
+            .counters
+            .add(partition.key.topic_id, Count::CopyErrors, 1);
     }
     let failure = error.map(|it| {
         report(
@@ -122,7 +125,9 @@ async fn copy(shard: &Rc<Shard>, partition: &Partition, plan: PlannedCopy) -> Re
         remote.store.delete(&segment).await?;
         return Ok(Next::InNextRound);
     }
-    remote.counters.add(key.topic_id, Count::CopyBytes, segment.size.into());
+    remote
+        .counters
+        .add(key.topic_id, Count::CopyBytes, segment.size.into());
     tracing::info!(
         partition = %partition.name(),
         id = %segment.id.uuid,

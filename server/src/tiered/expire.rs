@@ -130,7 +130,9 @@ pub async fn delete(
         let mut finished = Vec::new();
         for (segment, outcome) in chunk.iter().zip(outcomes) {
             remote.counters.add(key.topic_id, Count::DeleteRequests, 1);
-            remote.counters.add(key.topic_id, Count::DeleteErrors, outcome.is_err().into());
+            remote
+                .counters
+                .add(key.topic_id, Count::DeleteErrors, outcome.is_err().into());
             match outcome {
                 Ok(()) => finished.extend(update(segment, State::DeleteFinished)),
                 Err(error) => result = Err(error.into()),

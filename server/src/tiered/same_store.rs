@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Instant;
 
+use config::tiering::Backend;
 use protocol::ids::TimestampMs;
 use remote::{ErrorKind, Suffix};
 use tiering::{Segment, State};
@@ -17,6 +18,9 @@ use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// One of the newest segments of this number of partitions must exist. A lifecycle rule removes the oldest.
 const SAMPLES_MAX: usize = 8;
+
+/// Lifecycle rules count in days.
+const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
 pub struct SameStore {
     started: TimestampMs,
@@ -66,11 +70,9 @@ impl SameStore {
         let loaded = remote(shard).wait_until(|| remote(shard).is_all_loaded().then_some(()));
         let _ = ring::timer::timeout(settings(shard).task_interval, loaded).await;
         let (store, mut result) = (&remote(shard).store, Ok(()));
-        for segment in self.samples(shard) {
-            match store
-                .manifest(&store.key(&segment, Suffix::Manifest)?)
-                .await
-            {
+        let samples = self.samples(shard);
+        for segment in &samples {
+            match store.manifest(&store.key(segment, Suffix::Manifest)?).await {
                 Err(error) if error.kind == ErrorKind::Missing => result = Err(error),
                 Err(error) if error.kind != ErrorKind::Damaged => return Err(error),
                 _ => {
@@ -79,7 +81,18 @@ impl SameStore {
                 }
             }
         }
-        result
+        let is_bucket = matches!(settings(shard).store.backend, Backend::S3(_));
+        match result {
+            Err(error) if is_bucket && samples[0].event_time < clock::now_ms() - DAY_MS => {
+                tracing::error!(
+                    "copying goes on, since a lifecycle rule may be the cause, but {}",
+                    Error::OtherStore(error)
+                );
+                self.is_confirmed.set(true);
+                Ok(())
+            }
+            result => result,
+        }
     }
 
     /// What this process has copied shows nothing.

@@ -22,7 +22,7 @@ use request::{Fetch, TOPIC, assert_delayed, list_offsets, segment_offsets};
 
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 const REQUEST_TIMED_OUT: i16 = 7;
-const KAFKA_STORAGE_ERROR: i16 = 56;
+const UNKNOWN_SERVER_ERROR: i16 = -1;
 const OFFSET_MOVED_TO_TIERED_STORAGE: i16 = 109;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 const FAILED: &str = "could not read tiered records";
@@ -227,12 +227,12 @@ fn a_lost_or_damaged_object_gives_a_delayed_error() {
         for fetch in [Fetch::PATIENT, Fetch::HASTY] {
             let [lost] = assert_delayed(|| fetch.send(&node, [0]));
             assert!(lost.records.is_empty());
-            assert!(lost.error == KAFKA_STORAGE_ERROR || (lost.error, fetch.wait_ms) == (0, 0));
+            assert!(lost.error == UNKNOWN_SERVER_ERROR || (lost.error, fetch.wait_ms) == (0, 0));
         }
         assert_eq!(Fetch::PATIENT.send(&node, [0, 100])[1].first(), Some(100));
         assert_eq!(
             assert_delayed(|| list_offsets(&node, [0], 0)),
-            [Err(KAFKA_STORAGE_ERROR)]
+            [Err(UNKNOWN_SERVER_ERROR)]
         );
         node.wait_for_line(&[FAILED, key]);
     });
@@ -243,7 +243,7 @@ fn a_lost_or_damaged_object_gives_a_delayed_error() {
     store.write(key, &damaged);
     assert_eq!(
         Fetch::PATIENT.send(&node, [105, 0])[1].error,
-        KAFKA_STORAGE_ERROR
+        UNKNOWN_SERVER_ERROR
     );
     node.wait_for_line(&[FAILED, key]);
 }
@@ -297,10 +297,11 @@ fn librdkafka_reads_through_an_outage() {
     start
         .add_partition_offset(TOPIC, 0, Offset::Beginning)
         .unwrap();
-    without_object(&store, |key| {
-        consumer.assign(&start).unwrap();
-        node.wait_for_line(&[FAILED, key]);
-    });
+    let away = store.root().with_extension("away");
+    std::fs::rename(store.root(), &away).unwrap();
+    consumer.assign(&start).unwrap();
+    node.wait_for_line(&[FAILED]);
+    std::fs::rename(&away, store.root()).unwrap();
     for offset in committed_offsets(&log) {
         assert_eq!(consumer.poll(SOON).unwrap().unwrap().offset(), offset);
     }

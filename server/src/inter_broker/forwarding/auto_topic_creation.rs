@@ -270,7 +270,9 @@ pub fn without_internal_topic(topic: &str) -> &'static str {
         SHARE_GROUP_STATE => {
             "share groups get no records (see share.coordinator.state.topic.replication.factor)"
         }
-        REMOTE_LOG_METADATA => "no segment is tiered (see rlmm.config.remote.log.metadata.topic.replication.factor)",
+        REMOTE_LOG_METADATA => {
+            "no segment is tiered (see rlmm.config.remote.log.metadata.topic.replication.factor)"
+        }
         _ => "no transaction can begin (see transaction.state.log.replication.factor)",
     }
 }

@@ -9,7 +9,7 @@ use super::{FetchIsolation, LogReadResult, PartitionReadPlan, ShardFetchReader};
 use crate::partition::Partition;
 use crate::shard::Shard;
 use crate::shard_requests::record_slice::RecordSlice;
-use crate::shard_requests::remote_reads::{RemoteRead, RemoteReads, STORE_ERROR, StoreWait};
+use crate::shard_requests::remote_reads::{RemoteRead, RemoteReads, StoreWait};
 
 /// What a download usually returns.
 const DOWNLOAD_BYTES: usize = 1 << 20;
@@ -67,8 +67,8 @@ impl ShardFetchReader {
                     .plan_read(&log, LogReadRange { offset, ..range }, result)
             }
             RemoteRead::Wait(wait) => {
-                if wait == StoreWait::Failed {
-                    result = LogReadResult::failed(STORE_ERROR);
+                if let StoreWait::Failed(error) = wait {
+                    result = LogReadResult::failed(error);
                 }
                 result.store_wait = Some(wait);
                 Ok(PartitionReadPlan::warm(result))

@@ -9,7 +9,7 @@ use protocol::ids::{Offset, TimestampMs};
 use remote::ErrorKind;
 
 use super::remote_log::RemoteLog;
-use super::{DOWNLOADS_MAX, StoreWait};
+use super::{DOWNLOADS_MAX, STORE_ERROR, StoreWait};
 use crate::clock;
 use crate::logging::rate_limit::LineLimit;
 use crate::node::integer_hash_map::TrustedKeyMap;
@@ -60,6 +60,14 @@ impl Failure {
             Self::Replica(_) | Self::NoSegment(_) | Self::UnknownOutcome(_) | Self::Damaged(_) => {
                 false
             }
+        }
+    }
+
+    /// A lost or damaged object gets the same error as from Kafka, which clients report. The metadata may only be late.
+    pub(super) fn code(&self) -> ErrorCode {
+        match self.is_transient() || matches!(self, Self::Replica(_) | Self::NoSegment(_)) {
+            true => STORE_ERROR,
+            false => ErrorCode::UnknownServerError,
         }
     }
 
@@ -124,12 +132,15 @@ impl RemoteLog {
                 StoreWait::Downloading,
                 "a read of tiered records has to wait",
             ),
-            false => (StoreWait::Failed, "could not read tiered records"),
+            false => (
+                StoreWait::Failed(failure.code()),
+                "could not read tiered records",
+            ),
         };
         if let Some(more) = LINES.due((self.partition.key, event)) {
             tracing::warn!(partition = %self.partition.name(), %offset, "{event}: {failure}{more}");
         }
-        if wait == StoreWait::Failed {
+        if matches!(wait, StoreWait::Failed(_)) {
             self.count(Count::FetchErrors, 1);
             let (at, cause) = (clock::now_ms(), failure.to_string());
             self.errors

@@ -13,9 +13,9 @@ use protocol::ids::{Offset, TimestampMs};
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use tiering::Span;
 
+use super::ERROR_DELAY;
 use super::failure::Failure;
 use super::remote_log::RemoteLog;
-use super::{ERROR_DELAY, STORE_ERROR};
 use crate::partition::{Partition, kafka_error};
 use crate::shard::Shard;
 use crate::shard_requests::fetch_wakeups::FetchWakeups;
@@ -87,7 +87,7 @@ impl RemoteLog {
                 is_reported = true;
                 ring::timer::sleep(ERROR_DELAY).await;
                 if !failure.is_transient() {
-                    return Err(STORE_ERROR);
+                    return Err(failure.code());
                 }
             }
         };

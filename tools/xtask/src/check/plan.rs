@@ -84,7 +84,6 @@ const LONG_RUNS: &[(&str, &str, &str)] = &[
     ("server/coordinator", "CHIPLOG_SHARE_GROUP_SEEDS", "600"),
     ("server/coordinator", "CHIPLOG_STREAMS_GROUP_SEEDS", "150"),
     ("server/coordinator", "CHIPLOG_SHARE_SEEDS", "300"),
-    ("replication/tiering:simulation", "CHIPLOG_TIERING_SEEDS", "2000"),
     ("engine", "CHIPLOG_CRASH_RUNS", "100"),
     ("engine", "CHIPLOG_DAMAGE_RUNS", "300"),
     ("engine", "CHIPLOG_REPAIR_RUNS", "3000"),

@@ -544,6 +544,7 @@ mod tests {
 
     fn read(high_watermark: i64) -> LogReadResult {
         LogReadResult {
+            store_wait: None,
             topic_id: Uuid::ZERO,
             error: ErrorCode::None,
             high_watermark: Offset(high_watermark),

@@ -38,7 +38,7 @@ pub(super) async fn read_all(
         let until = match reads.iter().any(|it| it.bytes() > 0) {
             _ if reads.iter().zip(fixed).any(is_urgent) => return None,
             true if has_enough(limits, reads) => began,
-            false if has(reads, StoreWait::Failed) => for_error,
+            false if has(reads, |it| matches!(it, StoreWait::Failed(_))) => for_error,
             false if reads.iter().any(|it| it.store_wait.is_some()) => for_records,
             true | false => limits.deadline,
         };
@@ -71,7 +71,7 @@ pub(super) async fn read_all(
     };
     let reads = read_until_enough(shard, request, Some(for_records.max(for_error)), read).await;
     if let Some(remote) = &shard.node.remote
-        && has(&reads, StoreWait::Downloading)
+        && has(&reads, |it| it == StoreWait::Downloading)
         && ring::timer::now() >= for_records
     {
         remote.counters.expired_fetches.add(1);
@@ -79,6 +79,6 @@ pub(super) async fn read_all(
     reads
 }
 
-fn has(reads: &[LogReadResult], wait: StoreWait) -> bool {
-    reads.iter().any(|it| it.store_wait == Some(wait))
+fn has(reads: &[LogReadResult], is_wanted: fn(StoreWait) -> bool) -> bool {
+    reads.iter().any(|it| it.store_wait.is_some_and(is_wanted))
 }
