@@ -206,7 +206,7 @@ mod long {
     #[test]
     fn consumers_and_producers_are_measured_with_s3() {
         let (_, json) = ComparisonDirectory::new().succeed(&format!(
-            "run --scenario tiered-s3,tiered-consumers,tiered-produce {SMALL_TIERED} --seconds 10 --tiered-s3-nice 0"
+            "run --scenario tiered-s3,tiered-consumers,tiered-produce {SMALL_TIERED} --seconds 10 --tiered-s3-priority normal"
         ));
         for (scenario, metric) in [
             ("tiered-s3", "with the delay / directly"),

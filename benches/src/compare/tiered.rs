@@ -30,9 +30,9 @@ pub struct TieredOptions {
     /// Number of consumers in tiered-consumers runs.
     #[arg(long = "tiered-consumers", default_value_t = 100, value_parser = value_parser!(u32).range(1..=1_000))]
     pub consumers: u32,
-    /// Niceness of S3 in tiered-produce runs, since a real store does not use the broker's cores.
-    #[arg(long = "tiered-s3-nice", default_value_t = 19, value_parser = value_parser!(u8).range(..=19))]
-    pub s3_nice: u8,
+    /// Priority of S3 in tiered-produce runs, since a real store does not use the broker's cores.
+    #[arg(long = "tiered-s3-priority", value_enum, default_value = "idle")]
+    pub s3_priority: s3::Priority,
     /// Directory in which `cargo xtask peers` has put Aiven's plugin and SeaweedFS.
     #[arg(long = "tiered-peers", default_value = "target/peers")]
     peers: PathBuf,

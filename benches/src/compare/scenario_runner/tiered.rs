@@ -16,7 +16,7 @@ use crate::scenario::BenchScenario::{
     OpenLoop, TieredConsumers, TieredDirectory, TieredProduce, TieredS3,
 };
 use crate::tiered::node::TieredNode;
-use crate::tiered::s3::S3;
+use crate::tiered::s3::{Priority, S3};
 use crate::tiered::topic::TieredTopic;
 use crate::workloads::{self, NamedMetrics, RECORD_BYTES};
 
@@ -54,7 +54,7 @@ impl BenchScenarioRunner<'_> {
 
     fn catch_up_from_s3(&mut self) -> Result<()> {
         let (options, sizes) = (self.options, &self.options.tiered);
-        let s3 = S3::start(sizes, &self.dir, 0)?;
+        let s3 = S3::start(sizes, &self.dir, Priority::Normal)?;
         s3.proxy
             .set_latency(Duration::from_millis(sizes.delay_ms.into()));
         let mut topic = TieredTopic::fill(
@@ -132,7 +132,11 @@ impl BenchScenarioRunner<'_> {
 
     fn produce_beside_stores(&mut self) -> Result<()> {
         const STORES: [Store; 4] = [Store::None, Store::S3, Store::Directory, Store::Stalled];
-        let server = S3::start(&self.options.tiered, &self.dir, self.options.tiered.s3_nice)?;
+        let server = S3::start(
+            &self.options.tiered,
+            &self.dir,
+            self.options.tiered.s3_priority,
+        )?;
         for run in 0..self.options.runs {
             let mut turns = STORES.map(|_| None);
             for at in (0..STORES.len()).map(|it| (it + run) % STORES.len()) {
@@ -210,7 +214,7 @@ impl BenchScenarioRunner<'_> {
                 .any(|it| it.target.contains(".log")),
         };
         if !has_uploaded {
-            let text = "no segment was uploaded during the run: raise --seconds, or lower --tiered-segment-mib or --tiered-s3-nice";
+            let text = "no segment was uploaded during the run: raise --seconds, lower --tiered-segment-mib, or change --tiered-s3-priority";
             return Err(BenchError::Unusable(text.to_owned()));
         }
         Ok(Turn {

@@ -12,6 +12,15 @@ use crate::broker::free_address;
 
 const BUCKET: &str = "bench";
 
+/// The scheduling policy of the server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Priority {
+    /// Like the broker.
+    Normal,
+    /// Only the time that the broker and the load leave.
+    Idle,
+}
+
 /// The server ends, and its data are deleted, when this is dropped.
 pub struct S3 {
     pub proxy: HttpProxy,
@@ -19,15 +28,16 @@ pub struct S3 {
 }
 
 impl S3 {
-    pub fn start(options: &TieredOptions, dir: &Path, nice: u8) -> Result<S3> {
+    pub fn start(options: &TieredOptions, dir: &Path, priority: Priority) -> Result<S3> {
         let (program, mut ports) = (options.weed()?, [0; 8]);
         for port in &mut ports {
             *port = free_address()?.port();
         }
         // A process inherits the priority of the thread that starts it.
         let start = || {
-            let own = rustix::process::getpriority_process(None)?;
-            rustix::process::setpriority_process(None, own + i32::from(nice))?;
+            if priority == Priority::Idle {
+                ring::set_idle_policy()?;
+            }
             SeaweedFs::start(&program, &dir.join("s3"), ports)
         };
         let server =
