@@ -29,7 +29,7 @@ const SUBJECTS: [(&str, &[&[ConfigKey]]); 13] = [
     ("Log directories and replicas", &[replication::KEYS]),
     ("Tiered storage", &[tiered::KEYS, tiered_plugins::KEYS]),
     ("Set at run time only", &[DYNAMIC_ONLY]),
-    ("Not supported yet", &[quota::KEYS, sasl::KEYS, ssl::KEYS]),
+    ("Access control", &[quota::KEYS, sasl::KEYS, ssl::KEYS]),
 ];
 
 /// Values that mean "no limit".
