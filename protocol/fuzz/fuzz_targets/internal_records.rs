@@ -5,7 +5,9 @@
 
 use libfuzzer_sys::fuzz_target;
 use protocol::records::any::AnyMetadataRecord;
-use protocol::records::{consumer_protocol, group, principal, raft, transaction};
+use protocol::records::{
+    consumer_protocol, group, principal, raft, remote_log, share, transaction,
+};
 use protocol::wire::{WireDecoder, WireEncoder};
 
 /// Decodes, encodes and decodes again.
@@ -90,7 +92,19 @@ fuzz_target!(|input: &[u8]| {
             version
         ),
         119 => check!(group::ShareGroupMemberMetadataValue<'_>, frame, version),
-        120 => check!(group::ShareGroupPartitionMetadataValue<'_>, frame, version),
+        120 => check!(
+            group::ShareGroupStatePartitionMetadataValue<'_>,
+            frame,
+            version
+        ),
+        121 => check!(group::StreamsGroupMemberMetadataValue<'_>, frame, version),
+        122 => check!(group::StreamsGroupTopologyValue<'_>, frame, version),
+        123 => check!(share::ShareSnapshotValue, frame, version),
+        124 => check!(
+            remote_log::RemoteLogSegmentMetadataRecord<'_>,
+            frame,
+            version
+        ),
         _ => {}
     }
 });

@@ -9,7 +9,7 @@ const SETS: &str = include_str!("../../tests/golden/batches.txt");
 
 /// The first byte that the target `internal_records` uses for the types below.
 const FIRST_DATA: u8 = 100;
-const DATA: [&str; 21] = [
+const DATA: [&str; 25] = [
     "ConsumerProtocolAssignment",
     "ConsumerProtocolSubscription",
     "DefaultPrincipalData",
@@ -30,7 +30,11 @@ const DATA: [&str; 21] = [
     "ConsumerGroupTargetAssignmentMemberValue",
     "ConsumerGroupCurrentMemberAssignmentValue",
     "ShareGroupMemberMetadataValue",
-    "ShareGroupPartitionMetadataValue",
+    "ShareGroupStatePartitionMetadataValue",
+    "StreamsGroupMemberMetadataValue",
+    "StreamsGroupTopologyValue",
+    "ShareSnapshotValue",
+    "RemoteLogSegmentMetadataRecord",
 ];
 
 fn main() -> std::io::Result<()> {
