@@ -58,10 +58,22 @@ fn resolve_if_changed(pom: &Path, directory: &Path) -> Result<(), XtaskError> {
     if fs::read_to_string(&stamp).is_ok_and(|resolved| resolved == wanted) {
         return Ok(());
     }
-    // Jars of an earlier pom must not stay on the class path.
-    fs::remove_dir_all(directory).or_else(ignore_missing)?;
+    remove_resolved(directory)?;
     resolve(pom, &directory.join("libs"))?;
     fs::write(&stamp, wanted).map_err(XtaskError::at(&stamp))
+}
+
+/// Removes the jars of an earlier pom and what was made from them, but not the other peers in `directory`.
+fn remove_resolved(directory: &Path) -> Result<(), XtaskError> {
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        let (name, path) = (entry.file_name(), entry.path());
+        if path.is_file() {
+            fs::remove_file(&path).map_err(XtaskError::at(&path))?;
+        } else if name == "libs" || name.to_string_lossy().starts_with("compiled-") {
+            fs::remove_dir_all(&path).map_err(XtaskError::at(&path))?;
+        }
+    }
+    Ok(())
 }
 
 /// Writes the archive for the JVM's class data sharing, unless it exists. A JVM ignores an archive
@@ -117,5 +129,25 @@ fn ignore_missing(error: std::io::Error) -> Result<(), XtaskError> {
     match error.kind() {
         std::io::ErrorKind::NotFound => Ok(()),
         _ => Err(XtaskError::new(format!("cannot remove old files: {error}"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_jars_leave_the_other_peers_installed() {
+        let peers = tempfile::tempdir().expect("a temporary directory can be made");
+        let outdated = ["libs/kafka.jar", "classes.jsa", "compiled-1/A.class"];
+        let others = ["seaweedfs/bin/weed", "kafka-4/libs/kafka.jar"];
+        for name in outdated.iter().chain(&others) {
+            let path = peers.path().join(name);
+            fs::create_dir_all(path.parent().expect("below peers")).expect("writable");
+            fs::write(path, "").expect("writable");
+        }
+        remove_resolved(peers.path()).expect("writable");
+        assert!(outdated.iter().all(|it| !peers.path().join(it).exists()));
+        assert!(others.iter().all(|it| peers.path().join(it).exists()));
     }
 }
