@@ -1,5 +1,5 @@
-//! Has the linker pack the program's relocations where the C library can read them. Unpacked they take 1 MiB,
-//! which every start reads and an idle node keeps in memory.
+//! Links the program so that a node keeps little of it in memory: with packed relocations where the C library can
+//! read them, and with the code of a release in the order of the scripts in link/.
 
 use std::env;
 use std::process::Command;
@@ -11,7 +11,7 @@ fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     let is_for_this_machine = env::var_os("TARGET") == env::var_os("HOST");
     let is_for_glibc = env::var("CARGO_CFG_TARGET_ENV").is_ok_and(|name| name == "gnu");
-    // Another linker may not know the option, and another root may have an older library.
+    // Another linker may not know the options, and another root may have an older library.
     let flags = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
     let has_default_linker = env::var_os("RUSTC_LINKER").is_none()
         && !["fuse-ld", "linker", "sysroot"]
@@ -23,6 +23,14 @@ fn main() {
         && glibc_version() >= Some(GLIBC_MIN)
     {
         println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
+    }
+    if has_default_linker && env::var("PROFILE").is_ok_and(|name| name == "release") {
+        let package = env::var("CARGO_MANIFEST_DIR").expect("Cargo sets it");
+        // The first script that names a function places it.
+        for script in ["link/start.ld", "link/on_demand.ld"] {
+            println!("cargo::rerun-if-changed={script}");
+            println!("cargo::rustc-link-arg-bins=-T{package}/{script}");
+        }
     }
 }
 
