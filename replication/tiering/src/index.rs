@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use protocol::ids::{BrokerId, LeaderEpoch, Offset, Uuid};
+use protocol::ids::{BrokerId, LeaderEpoch, Offset, TimestampMs, Uuid};
 
 use crate::event::{Event, State};
 use crate::history::{History, ranges};
@@ -13,6 +13,9 @@ use crate::segment::Segment;
 
 /// See `Index::last_deleted`.
 const LAST_DELETED_MAX: usize = 64;
+
+/// How long the requests of an unfinished copy may take effect after its deletion has begun.
+const LATE_UPLOAD_MS: u64 = 5 * 60 * 1000;
 
 /// The result of one partition's events.
 #[derive(Debug, Clone, Default)]
@@ -23,6 +26,8 @@ pub struct Index {
     deleted_ends: BTreeMap<LeaderEpoch, Offset>,
     /// Writes that have timed out may arrive late, and must not bring these segments back.
     last_deleted: VecDeque<Uuid>,
+    /// When the deletion of each unfinished copy began.
+    abandoned: BTreeMap<Uuid, TimestampMs>,
     bytes: u64,
     last_writer: Option<BrokerId>,
     is_marked: bool,
@@ -68,10 +73,14 @@ impl Index {
                 broker,
                 custom,
                 state,
-                ..
+                time,
             } => {
                 if !self.state(id.uuid).is_some_and(|it| it.allows(*state)) {
                     return false;
+                }
+                if (self.state(id.uuid), *state) == (Some(State::CopyStarted), State::DeleteStarted)
+                {
+                    self.abandoned.insert(id.uuid, *time);
                 }
                 self.update(id.uuid, *state, custom);
                 self.last_writer = Some(*broker);
@@ -100,6 +109,7 @@ impl Index {
         }
         if state == State::DeleteFinished {
             self.ends.remove(&uuid);
+            self.abandoned.remove(&uuid);
             self.last_deleted.truncate(LAST_DELETED_MAX - 1);
             self.last_deleted.push_front(uuid);
             if self.is_marked && self.is_empty() {
@@ -124,6 +134,13 @@ impl Index {
     /// The state of a segment; `None` if it is unknown or completely deleted.
     pub fn state(&self, uuid: Uuid) -> Option<State> {
         Some(self.by_end[&(*self.ends.get(&uuid)?, uuid)].1)
+    }
+
+    /// Whether an object of this segment may still appear. Its deletion is then repeated instead of finished.
+    pub fn may_get_objects(&self, uuid: Uuid, now: TimestampMs) -> bool {
+        self.abandoned
+            .get(&uuid)
+            .is_some_and(|it| now.0.abs_diff(it.0) < LATE_UPLOAD_MS)
     }
 
     /// The number of [`Index::segments`].

@@ -111,6 +111,11 @@ async fn delete_if_due(shard: &Rc<Shard>, key: TopicIdPartition, index: &Index, 
     if index.is_marked() && seen.since.elapsed() >= delay(shard, index) {
         let segments: Vec<_> = index.segments().map(|it| it.0.clone()).collect();
         match expire::delete(shard, key, &segments).await {
+            // The deletion of unfinished copies is repeated for some time.
+            Ok(())
+                if remote(shard)
+                    .index(&key)
+                    .is_some_and(|it| it.len() == index.len()) => {}
             Ok(()) => {
                 tracing::info!(%partition, %topic_id, "deleted the {} remote segments of a deleted topic", segments.len())
             }

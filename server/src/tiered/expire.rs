@@ -124,6 +124,12 @@ pub async fn delete(
             .collect(),
     )
     .await?;
+    let begin = clock::now_ms();
+    let may_get_objects = |segment: &Segment| {
+        remote
+            .index(&key)
+            .is_some_and(|it| it.may_get_objects(segment.id.uuid, begin))
+    };
     for chunk in segments.chunks(SEGMENTS_MAX) {
         let outcomes = remote::in_parallel(chunk.iter().map(|it| remote.store.delete(it))).await;
         let is_outage = outcomes.iter().all(Result::is_err);
@@ -134,6 +140,7 @@ pub async fn delete(
                 .counters
                 .add(key.topic_id, Count::DeleteErrors, outcome.is_err().into());
             match outcome {
+                Ok(()) if may_get_objects(segment) => {}
                 Ok(()) => finished.extend(update(segment, State::DeleteFinished)),
                 Err(error) => result = Err(error.into()),
             }

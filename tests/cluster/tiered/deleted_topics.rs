@@ -64,3 +64,26 @@ fn a_topic_is_deleted_while_its_only_replica_is_down() {
     tiered::delete(&cluster[1], "t");
     store.wait_until_deleted("t");
 }
+
+#[test]
+fn an_upload_that_takes_effect_after_the_deletion_is_deleted_too() {
+    let store = Store::s3();
+    let mut node = tiered::node(&store);
+    let mut log = Log::create(&node, "t");
+    store
+        .proxy()
+        .fail(|it| it.uploads(".indexes").then_some(Fault::StallResponse));
+    log.write_segments(&node, 2);
+    store.wait_until_stalled();
+    let late = store.keys_of("t", ".indexes").remove(0);
+    node.kill();
+    store.proxy().repair();
+    node.start_again();
+    tiered::delete(&node, "t");
+    store.wait_until_deleted("t");
+    // The metadata tells a broker that starts.
+    node.stop();
+    store.write(&late, b"late");
+    node.start_again();
+    store.wait_until_deleted("t");
+}
