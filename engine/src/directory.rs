@@ -10,6 +10,7 @@ mod empty_log;
 pub mod format;
 pub(crate) mod health;
 mod initial_checkpoints;
+mod last_store;
 pub(crate) mod lock;
 pub(crate) mod meta_properties;
 mod modification_times;

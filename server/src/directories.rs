@@ -25,6 +25,7 @@ pub(crate) mod disk_stalls;
 mod empty_duplicates;
 mod future_logs;
 mod last_seen_zk_state;
+mod last_store;
 pub(crate) mod load_progress;
 mod locate_metadata_log;
 mod log_identity;

@@ -175,14 +175,15 @@ impl Shard {
         }
         *self.live.borrow_mut() = live;
         if self.id == METADATA_SHARD {
-            self.set_remote_rates();
+            self.set_remote_limits();
         }
     }
 
-    /// Gives the store of tiered storage its current quotas.
-    pub fn set_remote_rates(&self) {
+    /// Gives the store of tiered storage its current limits.
+    pub fn set_remote_limits(&self) {
         if let (Some(remote), Some(settings)) = (&self.node.remote, &self.live.borrow().tiering) {
             remote.store.set_rates(settings.rates);
+            remote.store.set_uploads_max(settings.store.uploads_max);
         }
     }
 

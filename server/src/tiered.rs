@@ -102,7 +102,7 @@ pub fn start(shard: &Rc<Shard>) {
         return;
     }
     if shard.id == METADATA_SHARD {
-        shard.set_remote_rates();
+        shard.set_remote_limits();
         ring::spawn(probe(shard.clone()));
         ring::spawn(reader::follow_forever(shard.clone()));
         ring::spawn(deleted_topics::mark_forever(shard.clone()));

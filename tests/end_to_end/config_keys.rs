@@ -10,6 +10,13 @@ const DESCRIBE_CONFIGS: i16 = 32;
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 
+/// Read-only in Kafka 3.9.
+const DYNAMIC_IN_KAFKA_4: [&str; 3] = [
+    "remote.log.manager.copier.thread.pool.size",
+    "remote.log.manager.expiration.thread.pool.size",
+    "remote.log.reader.threads",
+];
+
 /// Broker keys with different values: those that depend on the node, those with other defaults (see
 /// docs/settings.md), and the initial delay of rebalances, which is 0 on a standalone node.
 const VALUES_OF_OUR_OWN: [&str; 10] = [
@@ -122,6 +129,9 @@ fn assert_same(ours: &BTreeMap<String, Entry>, kafkas: &BTreeMap<String, Entry>)
             |entry: &Entry| entry.documentation.as_ref().map(|text| !text.is_empty());
         assert_eq!(is_documented(&ours), is_documented(kafkas), "{key}");
         ours.documentation.clone_from(&kafkas.documentation);
+        if DYNAMIC_IN_KAFKA_4.contains(&key.as_str()) {
+            ours.read_only = kafkas.read_only;
+        }
         if VALUES_OF_OUR_OWN.contains(&key.as_str()) {
             ours.value.clone_from(&kafkas.value);
             ours.source = kafkas.source;

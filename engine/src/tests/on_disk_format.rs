@@ -178,6 +178,8 @@ fn log_directory_files_are_documented() {
         change_count: 17,
     };
     directory.write_zookeeper_checkpoint(&last_seen).unwrap();
+    directory.write_store("bucket logs").unwrap();
+    assert!(directory.has_store("bucket logs") && !directory.has_store("bucket log"));
     let mut replicas = crate::ReplicaCompletenessCheckpoint::default();
     replicas.adding.insert(offsets[0].0.clone());
     directory.write_replica_checkpoint(&replicas).unwrap();

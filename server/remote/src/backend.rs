@@ -84,6 +84,15 @@ impl Backend {
         })
     }
 
+    /// Its name, and for a directory the mount point.
+    pub async fn location(&self) -> Result<String> {
+        let Kind::Directory(directory) = &self.kind else {
+            return Ok(self.name.clone());
+        };
+        let mount = directory.run("", Directory::mount_point).await?;
+        Ok(format!("{self} on {}", mount.display()))
+    }
+
     /// Fills `buffer` with the object's bytes from `start` on.
     pub async fn read(&self, key: &str, start: u64, mut buffer: Buffer) -> Result<Buffer> {
         let range = start..start + buffer.as_ref().len() as u64;

@@ -129,6 +129,11 @@ impl Store {
             .set_rate(rates.fetch_bytes_per_second);
     }
 
+    /// Changes how many segments are uploaded at once. Uploads in progress go on.
+    pub fn set_uploads_max(&self, count: usize) {
+        self.0.writer.set_uploads_max(count);
+    }
+
     /// The current figures.
     pub fn statistics(&self) -> Statistics {
         let mut statistics = Statistics::default();
@@ -142,6 +147,12 @@ impl Store {
         let prefix = self.0.prefix.clone();
         self.on_reader(|it| async move { it.backend.probe(&prefix).await })
             .await
+    }
+
+    /// A text that differs after a change of the bucket, root or prefix, or if a mount is missing.
+    pub async fn location(&self) -> Result<String> {
+        let place = self.on_reader(|it| async move { it.backend.location().await });
+        Ok(format!("{}, prefix \"{}\"", place.await?, self.0.prefix))
     }
 
     /// Durably writes or replaces a segment's objects, and returns the custom metadata for its next record.

@@ -11,7 +11,7 @@ mod parts;
 mod source;
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
@@ -42,6 +42,7 @@ pub(crate) struct Writer {
     config: StoreConfig,
     worker: Handle,
     uploads: Semaphore,
+    uploads_max: AtomicUsize,
     deletions: Semaphore,
     turns: Mutex<HashMap<Uuid, Weak<tokio::sync::Mutex<()>>>>,
     uploaded_bytes: AtomicU64,
@@ -56,6 +57,7 @@ impl Writer {
             config: config.clone(),
             worker: worker.clone(),
             uploads: Semaphore::new(config.uploads_max),
+            uploads_max: AtomicUsize::new(config.uploads_max),
             deletions: Semaphore::new(PARALLEL_MAX),
             turns: Mutex::default(),
             uploaded_bytes: AtomicU64::new(0),
@@ -87,9 +89,26 @@ impl Writer {
         Ok(())
     }
 
+    pub fn set_uploads_max(self: &Arc<Self>, count: usize) {
+        let before = self.uploads_max.swap(count, Relaxed);
+        self.uploads.add_permits(count.saturating_sub(before));
+        let excess = before.saturating_sub(count);
+        let in_use = excess - self.uploads.forget_permits(excess);
+        if in_use > 0 {
+            let this = self.clone();
+            spawn(&self.worker, async move {
+                if let Ok(permits) = this.uploads.acquire_many(in_use as u32).await {
+                    permits.forget();
+                }
+            });
+        }
+    }
+
     pub fn report(&self, statistics: &mut Statistics) {
-        statistics.uploads_max = self.config.uploads_max as u64;
-        statistics.uploads = statistics.uploads_max - self.uploads.available_permits() as u64;
+        statistics.uploads_max = self.uploads_max.load(Relaxed) as u64;
+        statistics.uploads = statistics
+            .uploads_max
+            .saturating_sub(self.uploads.available_permits() as u64);
         statistics.uploaded_bytes = self.uploaded_bytes.load(Relaxed);
     }
 

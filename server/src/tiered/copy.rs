@@ -136,6 +136,7 @@ async fn copy(shard: &Rc<Shard>, partition: &Partition, plan: PlannedCopy) -> Re
         segment.start,
         segment.end - 1
     );
+    shard.service::<Tiered>().same_store.remember(shard).await;
     let has_advanced = update_tiered_end(shard, partition) >= Some(segment.end);
     Ok(if has_advanced {
         Next::AfterOthers

@@ -42,11 +42,11 @@ pub fn push(
     step: impl AsyncFn(&Rc<Shard>, &Rc<Partition>) -> Next + 'static,
 ) {
     let queue = select(shard.service());
-    if !queue.members.borrow_mut().insert(partition.key) {
-        return;
+    if queue.members.borrow_mut().insert(partition.key) {
+        queue.waiting.borrow_mut().push_back(partition.clone());
     }
-    queue.waiting.borrow_mut().push_back(partition.clone());
-    if queue.tasks.get() >= tasks_max {
+    // The limit may have been raised since a member was added.
+    if queue.tasks.get() >= tasks_max.min(queue.members.borrow().len()) {
         return;
     }
     queue.tasks.update(|it| it + 1);

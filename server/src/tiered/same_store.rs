@@ -1,5 +1,6 @@
 //! Checks before the first copy that the store is the one with the cluster's segments. After a mistyped prefix or a missing
 //! mount, new segments would leave the disks for a place where the corrected broker does not find them.
+//! If the broker has copied to the same location before, the objects are lost instead, and copying goes on.
 
 use std::cell::Cell;
 use std::cmp::Reverse;
@@ -25,6 +26,7 @@ const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 pub struct SameStore {
     started: TimestampMs,
     is_confirmed: Cell<bool>,
+    is_remembered: Cell<bool>,
     /// Otherwise a result holds for one round.
     last: Cell<Option<(Instant, remote::Result<()>)>>,
     turn: ShardLocalAsyncMutex,
@@ -35,6 +37,7 @@ impl Default for SameStore {
         SameStore {
             started: clock::now_ms(),
             is_confirmed: Cell::new(false),
+            is_remembered: Cell::new(false),
             last: Cell::new(None),
             turn: Default::default(),
         }
@@ -65,6 +68,26 @@ impl SameStore {
         })
     }
 
+    /// Called after each copy.
+    pub async fn remember(&self, shard: &Shard) {
+        if !self.is_remembered.get()
+            && let Ok(location) = remote(shard).store.location().await
+            && !self.is_remembered.replace(true)
+        {
+            let directories = shard.node.directories.clone();
+            // Another disk than the partition's may stall.
+            drop(ring::offload_concurrent(move || {
+                directories.write_store(&location)
+            }));
+        }
+    }
+
+    async fn was_used_before(&self, shard: &Shard) -> remote::Result<bool> {
+        let location = remote(shard).store.location().await?;
+        let directories = shard.node.directories.clone();
+        Ok(ring::offload_concurrent(move || directories.had_store(&location)).await)
+    }
+
     async fn find_sample(&self, shard: &Shard) -> remote::Result<()> {
         // Indexes are loaded one by one, and the first may be empty.
         let loaded = remote(shard).wait_until(|| remote(shard).is_all_loaded().then_some(()));
@@ -82,10 +105,11 @@ impl SameStore {
             }
         }
         let is_bucket = matches!(settings(shard).store.backend, Backend::S3(_));
+        let may_have_expired = || is_bucket && samples[0].event_time < clock::now_ms() - DAY_MS;
         match result {
-            Err(error) if is_bucket && samples[0].event_time < clock::now_ms() - DAY_MS => {
+            Err(error) if may_have_expired() || self.was_used_before(shard).await? => {
                 tracing::error!(
-                    "copying goes on, since a lifecycle rule may be the cause, but {}",
+                    "copying goes on, since objects may have been removed, but {}",
                     Error::OtherStore(error)
                 );
                 self.is_confirmed.set(true);

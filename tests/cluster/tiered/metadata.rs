@@ -77,3 +77,17 @@ fn nothing_is_copied_under_a_mistyped_prefix() {
     log.wait_until_tiered(&node);
     log.assert_complete(&node);
 }
+
+#[test]
+fn copying_goes_on_in_a_store_that_was_emptied() {
+    for store in [Store::directory(), Store::s3()] {
+        let mut node = tiered::node(&store);
+        let mut log = Log::create(&node, "t");
+        log.tier(&node, 3);
+        node.stop();
+        store.keys().iter().for_each(|key| store.remove(key));
+        node.start_again();
+        log.tier(&node, 1);
+        node.wait_for_line(&["copying goes on", "the store lacks the newest segments"]);
+    }
+}

@@ -127,3 +127,34 @@ fn https_needs_a_trusted_certificate() {
     assert_tiers(setup().variable("SSL_CERT_FILE", authority.path("ca.pem").to_str().unwrap()));
     forwarder.wait().unwrap();
 }
+
+#[test]
+fn the_number_of_uploads_changes_without_a_restart() {
+    let store = Store::s3();
+    let node = tiered::node(&store);
+    let set = |count| {
+        let command = format!(
+            "configs --alter --broker-defaults --add-config remote.log.manager.copier.thread.pool.size={count},\
+             remote.log.manager.expiration.thread.pool.size=8,remote.log.reader.threads=12"
+        );
+        tiered::run(&node, &command).succeeded();
+    };
+    set(1);
+    store
+        .proxy()
+        .fail(|it| it.uploads(".log").then_some(Fault::Stall));
+    node.create_topic_with("t", 6, tiered::TOPIC);
+    let mut logs: Vec<_> = (0..6).map(|it| Log::new("t", it)).collect();
+    for log in &mut logs {
+        log.write_segments(&node, 2);
+    }
+    store.wait_until_stalled();
+    assert_eq!(store.proxy().stalled(), 1);
+    set(6);
+    store.wait_for_faults(6);
+    set(2);
+    store.proxy().repair();
+    for log in &logs {
+        log.wait_until_tiered(&node);
+    }
+}

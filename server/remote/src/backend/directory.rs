@@ -76,6 +76,17 @@ impl Directory {
         .await
     }
 
+    pub(super) fn mount_point(root: &Path, _key: &str) -> io::Result<PathBuf> {
+        let device = fs::metadata(root)?.dev();
+        let is_on_device = |it: &&Path| fs::metadata(it).is_ok_and(|it| it.dev() == device);
+        Ok(root
+            .ancestors()
+            .take_while(is_on_device)
+            .last()
+            .unwrap_or(root)
+            .to_owned())
+    }
+
     pub(super) fn write_back(root: &Path, key: &str) -> io::Result<()> {
         let file = File::open(root.join(format!("{key}#1")))?;
         // Not every file system can do this. The final sync reports failed writes.
