@@ -159,9 +159,7 @@ impl ApiRequest {
         body: &T,
         encode: impl FnOnce(&T, &mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> RequestOutcome {
-        self.respond_with_slices(body, encode, |_| {
-            unreachable!("this response has no file slices")
-        })
+        self.respond_with_slices(body, encode, no_slice)
     }
 
     /// Encodes the response. Its external record sets are sent from files; `slice` returns the piece of a
@@ -193,9 +191,7 @@ impl ApiRequest {
 
     /// Completes a response that [`ApiRequest::begin_response`] began.
     pub fn finish_response(&self, encoder: WireEncoder) -> RequestOutcome {
-        self.finish_response_with_slices(encoder, |_| {
-            unreachable!("this response has no file slices")
-        })
+        self.finish_response_with_slices(encoder, no_slice)
     }
 
     /// Completes a response with record sets from files.
@@ -269,6 +265,11 @@ fn held(bytes: Vec<u8>, mut permit: Option<LargeRequestMemoryPermit>) -> Bytes {
         _permit: permit,
         _charge: charge,
     })
+}
+
+/// Unlike a closure it has one type in all responses, so that they share the code that completes them.
+fn no_slice(_token: u64) -> BytesOrFileSliceToSend {
+    unreachable!("this response has no file slices")
 }
 
 fn pieces(

@@ -37,6 +37,14 @@ pub fn spawn_unpinned<T: Send + 'static>(
     name: &str,
     run: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<JoinHandle<T>> {
+    spawn_boxed(name, Box::new(run))
+}
+
+/// The code that starts a thread is large, and so is compiled once for each type of result.
+fn spawn_boxed<T: Send + 'static>(
+    name: &str,
+    run: Box<dyn FnOnce() -> T + Send>,
+) -> io::Result<JoinHandle<T>> {
     thread::Builder::new().name(name.to_owned()).spawn(|| {
         // The lock is held during the call, so that it cannot undo a later `share_cores`.
         if let Some(cores) = &*lock_shared_cores() {

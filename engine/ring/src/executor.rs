@@ -14,7 +14,7 @@ use crate::uring_setup::{UringSetupError, UringTaskWorkMode};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -183,8 +183,13 @@ impl Drop for Runtime {
 /// # Panics
 /// Outside of a runtime.
 pub fn spawn(future: impl Future<Output = ()> + 'static) {
+    spawn_boxed(Box::pin(future));
+}
+
+/// Not generic, so that it is compiled once.
+fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()>>>) {
     with_core(|core| {
-        let slot = core.tasks.borrow_mut().insert(Box::pin(future));
+        let slot = core.tasks.borrow_mut().insert(task);
         core.ready.borrow_mut().push_back(slot);
     });
 }

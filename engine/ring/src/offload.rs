@@ -68,7 +68,10 @@ struct QueuedBlockingCalls {
     is_closed: bool,
 }
 
-struct BlockingCallResultSlot<T> {
+/// Takes the result of a call to its task. It does not know the call's type, so calls share its code.
+struct ResultSlot<T>(Mutex<SlotState<T>>);
+
+struct SlotState<T> {
     outcome: Option<thread::Result<T>>,
     waker: Option<Waker>,
 }
@@ -145,36 +148,12 @@ impl BlockingCallThreadPool {
         &self,
         call: F,
     ) -> impl Future<Output = T> + use<T, F> {
-        let shared = Arc::new(Mutex::new(BlockingCallResultSlot {
-            outcome: None,
-            waker: None,
-        }));
-        let theirs = shared.clone();
+        let slot = Arc::new(ResultSlot::new());
+        let theirs = slot.clone();
         self.start(Box::new(move || {
-            let outcome = catch_unwind(AssertUnwindSafe(call));
-            let waker = {
-                let mut shared = theirs.lock().expect("lock poisoned");
-                shared.outcome = Some(outcome);
-                shared.waker.take()
-            };
-            if let Some(waker) = waker {
-                waker.wake();
-            }
+            theirs.put(catch_unwind(AssertUnwindSafe(call)));
         }));
-        poll_fn(move |cx| {
-            let mut shared = shared.lock().expect("lock poisoned");
-            match shared.outcome.take() {
-                Some(Ok(value)) => Poll::Ready(value),
-                Some(Err(panic)) => {
-                    drop(shared);
-                    resume_unwind(panic)
-                }
-                None => {
-                    shared.waker = Some(cx.waker().clone());
-                    Poll::Pending
-                }
-            }
-        })
+        slot.take()
     }
 
     /// Queues a job.
@@ -219,6 +198,37 @@ impl Drop for BlockingCallThreadPool {
 impl std::fmt::Debug for BlockingCallThreadPool {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "up to {} threads {}", self.threads_max, self.name)
+    }
+}
+
+impl<T> ResultSlot<T> {
+    fn new() -> Self {
+        Self(Mutex::new(SlotState {
+            outcome: None,
+            waker: None,
+        }))
+    }
+
+    fn put(&self, outcome: thread::Result<T>) {
+        let mut state = self.0.lock().expect("lock poisoned");
+        state.outcome = Some(outcome);
+        let waker = state.waker.take();
+        drop(state);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+    }
+
+    fn take(self: Arc<Self>) -> impl Future<Output = T> {
+        poll_fn(move |cx| {
+            let mut state = self.0.lock().expect("lock poisoned");
+            let Some(outcome) = state.outcome.take() else {
+                state.waker = Some(cx.waker().clone());
+                return Poll::Pending;
+            };
+            drop(state);
+            Poll::Ready(outcome.unwrap_or_else(|panic| resume_unwind(panic)))
+        })
     }
 }
 

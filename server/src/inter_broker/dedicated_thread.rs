@@ -2,6 +2,7 @@
 //! while logs are recovered and while shards are busy. Its controller has another, and so has the session with a
 //! KRaft quorum.
 
+use std::any::Any;
 use std::io;
 use std::sync::mpsc;
 
@@ -68,11 +69,13 @@ impl DedicatedNonShardThread {
         T: Send + 'static,
         F: Future<Output = T> + 'static,
     {
-        let (ended, end) = mpsc::channel();
+        // A channel is much code, which would be compiled for each type of result.
+        let (ended, end) = mpsc::channel::<Box<dyn Any + Send>>();
         self.spawn(async move || {
             // The receiver waits for it.
-            let _ = ended.send(create().await);
+            let _ = ended.send(Box::new(create().await));
         });
-        end.recv().expect("the thread runs each job to its end")
+        let result = end.recv().expect("the thread runs each job to its end");
+        *result.downcast().expect("the job returns this type")
     }
 }

@@ -46,13 +46,12 @@ impl LineLimit {
     /// Returns `None` if a line about `subject` is to be suppressed, otherwise a text to append to it,
     /// which is empty or has the number of suppressed lines.
     pub fn due(&self, subject: impl Hash) -> Option<String> {
-        self.due_at(subject, Instant::now())
-    }
-
-    fn due_at(&self, subject: impl Hash, now: Instant) -> Option<String> {
         let mut hasher = DefaultHasher::new();
         subject.hash(&mut hasher);
-        let subject = hasher.finish();
+        self.due_at(hasher.finish(), Instant::now())
+    }
+
+    fn due_at(&self, subject: u64, now: Instant) -> Option<String> {
         let mut state = self.state.lock().expect("lock poisoned");
         let is_over = |since| now.saturating_duration_since(since) >= INTERVAL;
         if state.since.is_none_or(is_over) {
