@@ -80,6 +80,11 @@ impl Log {
         }
     }
 
+    /// How fast the log has grown in the last seconds.
+    pub fn bytes_per_second(&self, now: TimestampMs) -> u64 {
+        self.write_rate.bytes_per_second(now)
+    }
+
     /// Whether some records are only in the store.
     pub(crate) fn has_remote_part(&self) -> bool {
         self.log_start < self.local_start_offset()

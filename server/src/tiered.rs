@@ -2,10 +2,12 @@
 //!
 //! Every broker reads all of `__remote_log_metadata` (`reader`) into `node/remote_logs`. In each round a shard gives its logs
 //! their tiered end, below which local retention may delete, and queues the partitions that it leads for `copy` and
-//! `expire`. Both record each step with `writer`. `deleted_topics` removes what no partition is left to remove.
+//! `expire`. Both record each step with `writer`. `demand` sets the rate of uploads. `deleted_topics` removes what no
+//! partition is left to remove.
 
 mod copy;
 mod deleted_topics;
+mod demand;
 mod expire;
 mod queue;
 mod reader;
@@ -109,6 +111,7 @@ pub fn start(shard: &Rc<Shard>) {
         ring::spawn(deleted_topics::delete_forever(shard.clone()));
     }
     ring::spawn(run_rounds(shard.clone()));
+    ring::spawn(demand::report_forever(shard.clone()));
 }
 
 /// Reports a wrong bucket, key or endpoint before the first segment is closed.

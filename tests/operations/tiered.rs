@@ -128,6 +128,30 @@ fn the_lag_grows_in_an_outage_and_the_errors_are_shown() {
 }
 
 #[test]
+fn the_rate_of_uploads_follows_the_backlog_unless_a_quota_is_set() {
+    const BASE: f64 = (32 << 20) as f64;
+    let store = Store::directory();
+    let (node, mut log) = start(&store);
+    let wait_for_limit = |expected: f64| {
+        reach_in_steps(POLL, &format!("the limit is {expected}"), SOON, || {
+            let limit =
+                MetricsPage::of(&node).sum("chiplog_tiered_upload_limit_bytes_per_second", &[]);
+            (limit == expected).then_some(())
+        })
+    };
+    during_outage(&store, || {
+        log.write_segments(&node, 2);
+        wait_for_limit(BASE + (value(&node, "remotecopylagbytes") / 120.0).floor());
+    });
+    wait_for_limit(BASE);
+    let quota = "remote.log.manager.copy.max.bytes.per.second=900000000";
+    let command =
+        format!("configs --alter --entity-type brokers --entity-default --add-config {quota}");
+    tiered::run(&node, &command).succeeded();
+    wait_for_limit(9e8);
+}
+
+#[test]
 fn an_open_transaction_and_disabled_copying_are_reasons_but_no_errors() {
     let store = Store::directory();
     let (node, mut log) = start(&store);

@@ -1,4 +1,4 @@
-//! How much a log was written lately. Space is reserved in proportion to that. Pure.
+//! How much a log was written lately. Space is reserved, and segments are uploaded, in proportion to that. Pure.
 
 use protocol::ids::TimestampMs;
 
@@ -40,6 +40,16 @@ impl WriteRate {
         recent
     }
 
+    /// The rate of the fuller window, unless both are over.
+    pub(crate) fn bytes_per_second(&self, now: TimestampMs) -> u64 {
+        let bytes = match (now.0 - self.window_start).abs() / WINDOW_MS {
+            0 => self.current.max(self.previous),
+            1 => self.current,
+            _ => 0,
+        };
+        bytes * 1000 / WINDOW_MS as u64
+    }
+
     /// Whether the log was quiet a window ago, so that its rate is not known yet.
     pub(crate) fn is_newly_busy(&self, now: TimestampMs) -> bool {
         (now.0 - self.busy_since).abs() < WINDOW_MS
@@ -67,6 +77,16 @@ mod tests {
         );
         assert!(!rate.is_quiet(TimestampMs(110_000)));
         assert_eq!(rate.add(1, 0, TimestampMs(110_000)), 0);
+    }
+
+    #[test]
+    fn the_rate_is_that_of_the_writes_and_ends_with_them() {
+        let mut rate = WriteRate::default();
+        for second in 0..12 {
+            rate.add(100_000, 0, TimestampMs(second * 1000));
+        }
+        let rates = [11_000, 15_000, 20_000].map(|ms| rate.bytes_per_second(TimestampMs(ms)));
+        assert_eq!(rates, [100_000, 40_000, 0]);
     }
 
     #[test]

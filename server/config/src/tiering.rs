@@ -42,7 +42,8 @@ pub struct TieringConfig {
 /// The quotas of the whole broker (KIP-956).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rates {
-    pub copy_bytes_per_second: u64,
+    /// `None` for Kafka's default, which is no limit.
+    pub copy_bytes_per_second: Option<u64>,
     pub fetch_bytes_per_second: u64,
 }
 
@@ -65,6 +66,7 @@ impl TieringConfig {
         let plugins = plugin_values(values)?;
         let upload_rate = plugins.whole_if_set("rsm.config.upload.rate.limit.bytes.per.second");
         let copy_rate = values.whole("remote.log.manager.copy.max.bytes.per.second");
+        let copy_rate = copy_rate.min(upload_rate.unwrap_or(i64::MAX));
         let fetch_rate = values.whole("remote.log.manager.fetch.max.bytes.per.second");
         Ok(Some(Self {
             store: StoreConfig::of(values, &plugins)?,
@@ -74,7 +76,7 @@ impl TieringConfig {
             list_offsets_timeout: plugins.millis("remote.list.offsets.request.timeout.ms"),
             skips_all_tiered: plugins.flag("follower.fetch.last.tiered.offset.enable"),
             rates: Rates {
-                copy_bytes_per_second: copy_rate.min(upload_rate.unwrap_or(i64::MAX)) as u64,
+                copy_bytes_per_second: (copy_rate < i64::MAX).then_some(copy_rate as u64),
                 fetch_bytes_per_second: fetch_rate as u64,
             },
         }))

@@ -30,6 +30,7 @@ pub use format::manifest::{Indexes, Manifest};
 pub use read::{Aborted, Batches, ReadRequest, SEGMENTS_AHEAD};
 pub use store::{LogState, Statistics, Store};
 pub use worker::{block_on, in_parallel};
+pub use write::pace::Demand;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("lock poisoned")

@@ -88,7 +88,7 @@ impl Reader {
         let share = config.cache_bytes_max / 16;
         Reader {
             backend,
-            throttle: Throttle::unlimited(),
+            throttle: Throttle::new(u64::MAX),
             prefix: config.prefix.clone(),
             worker: worker.clone(),
             bytes_max: config.cache_bytes_max,

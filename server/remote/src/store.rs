@@ -19,7 +19,8 @@ use crate::read::Reader;
 use crate::worker::{PARALLEL_MAX, Priority, Worker, spawn};
 use crate::write::Writer;
 use crate::{
-    Aborted, Batches, ErrorKind, Indexes, Manifest, Object, ObjectName, ReadRequest, Result, Suffix,
+    Aborted, Batches, Demand, ErrorKind, Indexes, Manifest, Object, ObjectName, ReadRequest,
+    Result, Suffix,
 };
 
 const READ_STALL_MAX: Duration = Duration::from_secs(10);
@@ -70,6 +71,8 @@ pub struct Statistics {
     pub uploads: u64,
     /// The limit of those.
     pub uploads_max: u64,
+    /// The rate to which they are limited at present.
+    pub upload_bytes_per_second_max: u64,
     /// As stored, with indexes and manifests.
     pub downloaded_bytes: u64,
     /// As stored, with indexes and manifests.
@@ -122,11 +125,17 @@ impl Store {
 
     /// Applies the quotas, also to transfers in progress. There are none at first.
     pub fn set_rates(&self, rates: Rates) {
-        self.0.writer.throttle.set_rate(rates.copy_bytes_per_second);
+        let quota = rates.copy_bytes_per_second;
+        self.0.writer.change_pace(|pace| pace.quota = quota);
         self.0
             .reader
             .throttle
             .set_rate(rates.fetch_bytes_per_second);
+    }
+
+    /// Replaces what the logs of a shard need to have uploaded. Without a quota that decides the rate of uploads.
+    pub fn set_demand(&self, shard: usize, demand: Demand) {
+        self.0.writer.change_pace(|it| it.set_demand(shard, demand));
     }
 
     /// Changes how many segments are uploaded at once. Uploads in progress go on.

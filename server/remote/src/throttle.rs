@@ -16,15 +16,19 @@ pub(crate) struct Throttle {
 }
 
 impl Throttle {
-    pub fn unlimited() -> Throttle {
+    pub fn new(bytes_per_second: u64) -> Throttle {
         Throttle {
-            bytes_per_second: AtomicU64::new(u64::MAX),
+            bytes_per_second: AtomicU64::new(bytes_per_second),
             limiter: Mutex::default(),
         }
     }
 
     pub fn set_rate(&self, bytes_per_second: u64) {
         self.bytes_per_second.store(bytes_per_second, Relaxed);
+    }
+
+    pub fn rate(&self) -> u64 {
+        self.bytes_per_second.load(Relaxed)
     }
 
     /// Waits until earlier transfers are within the rate, and counts this one.
@@ -45,7 +49,7 @@ impl Throttle {
     }
 
     fn delay(&self, limiter: &mut RateLimiter) -> Option<Duration> {
-        let rate = self.bytes_per_second.load(Relaxed) as f64;
+        let rate = self.rate() as f64;
         limiter.delay(rate, Instant::now()).checked_sub(BURST)
     }
 }

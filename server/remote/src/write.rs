@@ -1,12 +1,13 @@
 //! Uploads and deletes segments, on a worker of low priority.
 //!
-//! `source` reads the local file, `check` verifies its batches, and `parts` sends them. The manifest is written last
-//! and deleted first, so a segment that has one is complete.
+//! `source` reads the local file, `check` verifies its batches, and `parts` sends them at the rate of `pace`. The
+//! manifest is written last and deleted first, so a segment that has one is complete.
 //!
 //! Invariant: the changes of one segment happen in turn. A cancelled upload keeps its turn until a request that
 //! creates an object has ended, so that the object cannot appear after its deletion.
 
 mod check;
+pub(crate) mod pace;
 mod parts;
 mod source;
 
@@ -23,6 +24,7 @@ use tiering::Segment;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedMutexGuard, Semaphore, oneshot};
 
+use self::pace::Pace;
 use self::parts::Parts;
 use self::source::Source;
 use crate::backend::Backend;
@@ -37,8 +39,9 @@ type Caller = oneshot::Sender<Result<Option<Vec<u8>>>>;
 
 pub(crate) struct Writer {
     pub backend: Backend,
-    pub throttle: Throttle,
     pub memory: Arc<Memory>,
+    pace: Mutex<Pace>,
+    throttle: Throttle,
     config: StoreConfig,
     worker: Handle,
     uploads: Semaphore,
@@ -50,10 +53,12 @@ pub(crate) struct Writer {
 
 impl Writer {
     pub fn new(config: &StoreConfig, backend: Backend, worker: &Handle) -> Writer {
+        let pace = Pace::default();
         Writer {
             memory: Memory::new(config.uploads_max * 2 * backend.part_bytes),
             backend,
-            throttle: Throttle::unlimited(),
+            throttle: Throttle::new(pace.bytes_per_second()),
+            pace: Mutex::new(pace),
             config: config.clone(),
             worker: worker.clone(),
             uploads: Semaphore::new(config.uploads_max),
@@ -89,6 +94,12 @@ impl Writer {
         Ok(())
     }
 
+    pub fn change_pace(&self, change: impl FnOnce(&mut Pace)) {
+        let mut pace = lock(&self.pace);
+        change(&mut pace);
+        self.throttle.set_rate(pace.bytes_per_second());
+    }
+
     pub fn set_uploads_max(self: &Arc<Self>, count: usize) {
         let before = self.uploads_max.swap(count, Relaxed);
         self.uploads.add_permits(count.saturating_sub(before));
@@ -109,6 +120,7 @@ impl Writer {
         statistics.uploads = statistics
             .uploads_max
             .saturating_sub(self.uploads.available_permits() as u64);
+        statistics.upload_bytes_per_second_max = self.throttle.rate();
         statistics.uploaded_bytes = self.uploaded_bytes.load(Relaxed);
     }
 

@@ -154,6 +154,10 @@ fn add_node(samples: &mut MetricSamplesOfScrape, remote: &RemoteLogs) {
             counters.expired_fetches.get(),
         ),
         (MetricSeries::RemoteReadsWaiting, store.reads_waiting),
+        (
+            MetricSeries::TieredUploadLimit,
+            store.upload_bytes_per_second_max,
+        ),
         (MetricSeries::TieredDownloadedBytes, store.downloaded_bytes),
         (MetricSeries::TieredCacheBytes, store.cache_bytes),
         (MetricSeries::TieredCacheLimitBytes, store.cache_bytes_max),

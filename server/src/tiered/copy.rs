@@ -67,7 +67,7 @@ fn plan(shard: &Shard, partition: &Partition) -> Option<PlannedCopy> {
     partition.log().ok()?.plan_copy(from, last_stable)
 }
 
-fn may_copy(shard: &Shard, partition: &Partition) -> bool {
+pub fn may_copy(shard: &Shard, partition: &Partition) -> bool {
     let is_enabled = |log: &engine::log::Log| {
         log.config()
             .tiering

@@ -215,7 +215,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has not copied a segment{{ with $labels.topic }} of {{ . }}{{ end }} that is {{ $value | humanizeDuration }} old"
-          description: "`chiplog health tiering` prints the reason. End an open transaction, or raise remote.log.manager.copy.max.bytes.per.second."
+          description: "`chiplog health tiering` prints the reason. End an open transaction, or raise remote.log.manager.copy.max.bytes.per.second if it is set."
 
       - alert: ChiplogTieredReadsFailing
         expr: increase({__name__=~"kafka_server_brokertopicmetrics_remotefetcherrors(persec)?(_total)?", topic=""}[5m]) > 0

@@ -17,7 +17,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("remote.log.manager.copier.thread.pool.size", Int, Some("-1"), AtLeast(-1), CLUSTER_WIDE,
         "How many segments are uploaded at once; -1 is 4."),
     row("remote.log.manager.copy.max.bytes.per.second", Long, Some("9223372036854775807"), AtLeast(1), CLUSTER_WIDE,
-        "Bytes a second that the broker uploads."),
+        "Bytes a second that the broker uploads. Without a limit it uploads a little faster than its logs grow."),
     row("remote.log.manager.copy.quota.window.num", Int, Some("11"), AtLeast(1), READ_ONLY,
         "Accepted without effect. How many windows that is measured over."),
     row("remote.log.manager.copy.quota.window.size.seconds", Int, Some("1"), AtLeast(1), READ_ONLY,

@@ -59,6 +59,8 @@ macro_rules! append_to {
             "The age of the oldest closed segment that this leader has yet to copy; 0 without one.";
         TieredWaitingPartitions = gauge("chiplog_tiered_waiting_partitions"), [reason],
             "Partitions led here whose closed segments are not all known to be in the store.";
+        TieredUploadLimit = gauge("chiplog_tiered_upload_limit_bytes_per_second"), [],
+            "The rate to which uploads are limited: the quota, or without one what the logs need.";
         TieredDownloadedBytes = counter("chiplog_tiered_downloaded_bytes_total"), [],
             "Bytes that were received from the store.";
         TieredCacheBytes = gauge("chiplog_tiered_cache_bytes"), [],

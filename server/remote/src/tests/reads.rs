@@ -212,7 +212,7 @@ fn a_download_waits_for_the_quota_until_that_is_raised() {
     let Fixture { store, .. } = &Fixture::new("", &[&local]);
     let set_rate = |rate| {
         store.set_rates(Rates {
-            copy_bytes_per_second: 1,
+            copy_bytes_per_second: None,
             fetch_bytes_per_second: rate,
         })
     };

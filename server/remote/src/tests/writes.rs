@@ -70,7 +70,7 @@ fn a_throttled_upload_is_cancelled_with_its_future() {
     let fixture = Fixture::new("", &[]);
     let store = &fixture.store;
     store.set_rates(Rates {
-        copy_bytes_per_second: 2_000_000,
+        copy_bytes_per_second: Some(2_000_000),
         fetch_bytes_per_second: 1,
     });
     let mut upload = Box::pin(local.upload(store));
