@@ -12,6 +12,8 @@ use std::time::Duration;
 
 const BUFFER_BYTES: usize = 256 << 10;
 const SLOW_DOWN: &str = "<Error><Code>SlowDown</Code></Error>";
+/// What a client reads from the responses that begin and complete an upload in parts.
+const UPLOADED: &str = "<Result><UploadId>0</UploadId><ETag>0</ETag></Result>";
 
 /// The proxy, which serves no more requests once it is dropped.
 pub struct HttpProxy {
@@ -41,6 +43,8 @@ pub enum Fault {
     StallResponse,
     /// The connection is closed in the middle of its body, or of the response's body if it has none.
     CutBody,
+    /// It gets the response of a successful upload, and has no effect.
+    Discard,
 }
 
 type Rule = Box<dyn FnMut(&Request) -> Option<Fault> + Send>;
@@ -190,9 +194,9 @@ impl Shared {
         loop {
             let request = client.read_head()?;
             let (fault, repairs) = self.admit(&request)?;
-            if fault == Some(Fault::Unavailable) {
+            if let Some(response) = fault.and_then(|it| own_response(&request, it)) {
                 client.copy_body(&request, &mut io::sink())?;
-                client.send(&unavailable(&request))?;
+                client.send(&response)?;
                 continue;
             }
             if fault == Some(Fault::Stall) {
@@ -254,14 +258,18 @@ impl Shared {
     }
 }
 
-fn unavailable(request: &Head) -> String {
-    let body = if request.word(0) == "HEAD" {
-        ""
-    } else {
-        SLOW_DOWN
+/// The response for a fault with which the request does not reach the server.
+fn own_response(request: &Head, fault: Fault) -> Option<String> {
+    let (head, body) = match fault {
+        Fault::Unavailable => ("503 Service Unavailable", SLOW_DOWN),
+        Fault::Discard => ("200 OK\r\nETag: 0", UPLOADED),
+        Fault::Stall | Fault::StallResponse | Fault::CutBody => return None,
     };
+    let body = if request.word(0) == "HEAD" { "" } else { body };
     let length = body.len();
-    format!("HTTP/1.1 503 Service Unavailable\r\nContent-Length: {length}\r\n\r\n{body}")
+    Some(format!(
+        "HTTP/1.1 {head}\r\nContent-Length: {length}\r\n\r\n{body}"
+    ))
 }
 
 /// The first line and the headers of a message, with the empty line after them.

@@ -212,6 +212,7 @@ mod long {
             ("tiered-s3", "with the delay / directly"),
             ("tiered-consumers", "resident at most, MiB"),
             ("tiered-produce", "p99.9 while S3 stalls / without"),
+            ("tiered-produce", "copied to the proxy meanwhile, %"),
         ] {
             assert!(median(&json, scenario, metric, "chiplog") > 0.0);
         }

@@ -1,6 +1,7 @@
 //! The scenarios of tiered storage: catching up from S3 and from a directory, and producers beside uploads.
 
 use std::cell::RefCell;
+use std::collections::HashMap;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -24,13 +25,55 @@ const AMPLIFICATION: &str = "read from the store / consumed";
 const RESIDENT: &str = "resident at most, MiB";
 
 /// The store beside which producers are measured.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Store {
     None,
     S3,
+    /// The proxy receives the uploads and discards them. It stands for a store that does not share cores and disk.
+    Proxy,
     Directory,
     Stalled,
 }
+
+/// The stores that are compared with none, and the names of their figures: p99, p99.9, its ratio, and the share copied.
+const STORES: [(Store, [&str; 3], Option<&str>); 4] = [
+    (
+        Store::S3,
+        [
+            "p99 copying to S3, ms",
+            "p99.9 copying to S3, ms",
+            "p99.9 copying to S3 / without",
+        ],
+        Some("copied to S3 meanwhile, %"),
+    ),
+    (
+        Store::Proxy,
+        [
+            "p99 copying to the proxy, ms",
+            "p99.9 copying to the proxy, ms",
+            "p99.9 copying to the proxy / without",
+        ],
+        Some("copied to the proxy meanwhile, %"),
+    ),
+    (
+        Store::Directory,
+        [
+            "p99 copying to a directory, ms",
+            "p99.9 copying to a directory, ms",
+            "p99.9 copying to a directory / without",
+        ],
+        Some("copied to the directory meanwhile, %"),
+    ),
+    (
+        Store::Stalled,
+        [
+            "p99 while S3 stalls, ms",
+            "p99.9 while S3 stalls, ms",
+            "p99.9 while S3 stalls / without",
+        ],
+        None,
+    ),
+];
 
 /// The result of one such turn.
 struct Turn {
@@ -131,44 +174,35 @@ impl BenchScenarioRunner<'_> {
     }
 
     fn produce_beside_stores(&mut self) -> Result<()> {
-        const STORES: [Store; 4] = [Store::None, Store::S3, Store::Directory, Store::Stalled];
         let server = S3::start(
             &self.options.tiered,
             &self.dir,
             self.options.tiered.s3_priority,
         )?;
         for run in 0..self.options.runs {
-            let mut turns = STORES.map(|_| None);
-            for at in (0..STORES.len()).map(|it| (it + run) % STORES.len()) {
-                turns[at] = Some(self.produce_beside(STORES[at], &server)?);
+            let mut order = Vec::from_iter([Store::None].into_iter().chain(STORES.map(|it| it.0)));
+            order.rotate_left(run % (STORES.len() + 1));
+            let mut turns = HashMap::new();
+            for store in order {
+                turns.insert(store, self.produce_beside(store, &server)?);
             }
-            let [none, s3, directory, stalled] = turns.map(|it| it.expect("each has its turn"));
-            let p99 = |it: &Turn| it.latency.p99_ns.millis();
-            let tail = |it: &Turn| it.latency.p99_9_ns.millis();
-            let figures = vec![
-                ("p99 without tiering, ms", p99(&none)),
-                ("p99 copying to S3, ms", p99(&s3)),
-                ("p99 copying to a directory, ms", p99(&directory)),
-                ("p99 while S3 stalls, ms", p99(&stalled)),
-                ("p99.9 without tiering, ms", tail(&none)),
-                ("p99.9 copying to S3, ms", tail(&s3)),
-                ("p99.9 copying to a directory, ms", tail(&directory)),
-                ("p99.9 while S3 stalls, ms", tail(&stalled)),
-                ("p99.9 copying to S3 / without", tail(&s3) / tail(&none)),
-                (
-                    "p99.9 copying to a directory / without",
-                    tail(&directory) / tail(&none),
-                ),
-                (
-                    "p99.9 while S3 stalls / without",
-                    tail(&stalled) / tail(&none),
-                ),
-                ("copied to S3 meanwhile, %", s3.copied_percent),
-                (
-                    "copied to the directory meanwhile, %",
-                    directory.copied_percent,
-                ),
+            let none = &turns[&Store::None].latency;
+            let mut figures = vec![
+                ("p99 without tiering, ms", none.p99_ns.millis()),
+                ("p99.9 without tiering, ms", none.p99_9_ns.millis()),
             ];
+            for (store, [p99, p99_9, ratio], copied) in STORES {
+                let Turn {
+                    latency,
+                    copied_percent,
+                } = &turns[&store];
+                figures.extend([
+                    (p99, latency.p99_ns.millis()),
+                    (p99_9, latency.p99_9_ns.millis()),
+                    (ratio, latency.p99_9_ns.millis() / none.p99_9_ns.millis()),
+                ]);
+                figures.extend(copied.map(|name| (name, *copied_percent)));
+            }
             self.keep(TieredProduce, Chiplog, run, figures);
         }
         Ok(())
@@ -190,9 +224,14 @@ impl BenchScenarioRunner<'_> {
             Store::None => String::new(),
             Store::S3 => s3.direct(),
             Store::Directory => directory_store(&self.dir.join(Chiplog.name()))?,
-            Store::Stalled => s3.proxied(),
+            Store::Proxy | Store::Stalled => s3.proxied(),
         };
-        s3.proxy.fail_all(Fault::Stall);
+        s3.proxy
+            .fail(move |request| match (store, request.method.as_str()) {
+                (Store::Proxy, "PUT" | "POST") => Some(Fault::Discard),
+                (Store::Proxy, _) => None,
+                _ => Some(Fault::Stall),
+            });
         let node = TieredNode::start(Chiplog, options, &self.dir, settings)?;
         self.settle((options.rate as f64 * options.seconds) as u64 * 3 * RECORD_BYTES as u64);
         let latency = node.produce(load)?.latency_from_intended;
@@ -204,14 +243,11 @@ impl BenchScenarioRunner<'_> {
         let records: i64 = node.offsets(BenchOffsetSpec::Latest)?.iter().sum();
         node.broker.remove()?;
         s3.proxy.discard_and_repair();
+        let requests = s3.proxy.take_requests();
         let has_uploaded = match store {
             Store::None => true,
-            Store::S3 | Store::Directory => copied > 0,
-            Store::Stalled => s3
-                .proxy
-                .take_requests()
-                .iter()
-                .any(|it| it.target.contains(".log")),
+            Store::S3 | Store::Proxy | Store::Directory => copied > 0,
+            Store::Stalled => requests.iter().any(|it| it.target.contains(".log")),
         };
         if !has_uploaded {
             let text = "no segment was uploaded during the run: raise --seconds, lower --tiered-segment-mib, or change --tiered-s3-priority";
