@@ -27,7 +27,8 @@ pub fn run() -> Result<(), XtaskError> {
     require(&["valgrind", "--version"], missing)?;
     let map = target_directory().join("release/chiplog.map");
     let with_map = format!("-Clink-arg=-Wl,-Map={}", map.display());
-    cargo(&["rustc", "--release", "--bin=chiplog", "--", &with_map])?;
+    let build = ["rustc", "--release", "--package=chiplog", "--bin=chiplog"];
+    cargo(&[&build[..], &["--", &with_map]].concat())?;
     let profiles = profile(false)? + &profile(true)?;
     let symbols = profiles.lines().filter_map(|it| it.strip_prefix("fn="));
     let map = fs::read_to_string(&map).map_err(XtaskError::at(&map))?;
