@@ -163,7 +163,10 @@ impl Follower {
         present: &FollowerFetchPosition,
         own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
     ) -> AfterFetch {
-        if requested != present && !cfg!(feature = "bug-stale-response") {
+        // The log start also moves without the leader, as by retention. The response must still be taken: in a
+        // session the leader sends its high watermark and its log start only once.
+        let end = |it: &FollowerFetchPosition| (it.leader_epoch, it.start, it.last_epoch);
+        if end(requested) != end(present) && !cfg!(feature = "bug-stale-response") {
             return AfterFetch::Fetch; // The response is about an earlier state.
         }
         match response {
@@ -315,6 +318,16 @@ mod tests {
                 assert_eq!(next, AfterFetch::Fetch, "{response:?} {present:?}");
             }
         }
+    }
+
+    #[test]
+    fn a_response_is_taken_after_the_log_start_has_moved() {
+        let follower = follower(2);
+        let requested = follower.position(START..END, LeaderEpoch(1));
+        let present = follower.position(Offset(5)..END, LeaderEpoch(1));
+        let next = follower.after_fetch(&requested, LeaderFetchResult::Records, &present, |_| None);
+        let epoch_max = LeaderEpoch(2);
+        assert_eq!(next, AfterFetch::Append { epoch_max });
     }
 
     #[test]

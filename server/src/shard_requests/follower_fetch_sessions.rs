@@ -201,6 +201,10 @@ impl ShardSession {
             };
             match self.partitions.get_mut(&requested.key) {
                 Some(known) => {
+                    // The follower drops a response that arrives after its new epoch has begun.
+                    if known.requested.current_leader_epoch != requested.current_leader_epoch {
+                        known.sent = None;
+                    }
                     known.requested = requested.clone();
                     known.mark.set_at(place);
                     known.counted = known.counted.take().or_else(count);

@@ -71,6 +71,23 @@ fn a_follower_continues_where_the_leaders_log_begins() {
 }
 
 #[test]
+fn an_idle_follower_takes_the_leaders_log_start_after_its_own_has_moved() {
+    run(async || {
+        let pair = Pair::start(&[]).await;
+        pair.until_in_sync().await;
+        for _ in 0..10 {
+            assert_eq!(pair.one.append(Acks::All, b"both").await, ErrorCode::None);
+        }
+        until(|| pair.two.partition().high_watermark() == Offset(10)).await;
+        let follower = pair.two.partition();
+        let moved = follower.with_log(|log| log.advance_log_start(Offset(3)));
+        assert_eq!(moved, Ok(true));
+        pair.one.partition().prune(Offset(7));
+        until(|| follower.log().unwrap().log_start_offset() == Offset(7)).await;
+    });
+}
+
+#[test]
 fn a_lost_connection_is_replaced() {
     run(async || {
         let pair = Pair::start(&[]).await;
@@ -146,5 +163,33 @@ fn a_followers_session_reads_what_has_changed() {
             "it was not stored"
         );
         assert_eq!(fetch(ReadAttempt::First, Some(1)).await, None);
+    });
+}
+
+#[test]
+fn a_session_repeats_the_offsets_of_a_partition_in_a_new_epoch() {
+    run(async || {
+        let pair = Pair::start(&[]).await;
+        pair.until_in_sync().await;
+        let is_in_response = async |epoch| {
+            let named = vec![PartitionToFetch {
+                key: KEY,
+                fetch_offset: Offset(0),
+                current_leader_epoch: LeaderEpoch(epoch),
+                last_fetched_epoch: LeaderEpoch::NONE,
+                log_start_offset: Offset(0),
+                max_bytes: 1 << 20,
+            }];
+            let request = FollowerFetchShardRequest {
+                named,
+                ..super::leader_tests::fetch_in_second_session()
+            };
+            let received = pair.one.shard.send_request(METADATA_SHARD, request).await;
+            let error = received.reads.first().map(|it| it.read.error);
+            error == Some(ErrorCode::None)
+        };
+        assert!(is_in_response(1).await && !is_in_response(1).await);
+        pair.elect(ONE, 2).await;
+        assert!(is_in_response(2).await && !is_in_response(2).await);
     });
 }
