@@ -7,10 +7,26 @@ pub mod topic;
 use std::path::PathBuf;
 
 use benches::{BenchError, Result};
-use clap::{Args, value_parser};
+use clap::{Args, ValueEnum, value_parser};
 
 /// The size that the plugin advises, and chiplog's default.
 const CHUNK_BYTES: usize = 4 << 20;
+
+/// A store beside which producers are measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, ValueEnum)]
+pub enum Store {
+    /// Tiering is off.
+    #[value(skip)]
+    None,
+    /// SeaweedFS on the same cores and disk.
+    S3,
+    /// A proxy that discards the uploads. It stands for an S3 server on other machines.
+    Proxy,
+    /// A directory on the same disk.
+    Directory,
+    /// An S3 server that does not respond.
+    Stalled,
+}
 
 /// The options of these scenarios.
 #[derive(Args, Clone, Debug)]
@@ -30,6 +46,14 @@ pub struct TieredOptions {
     /// Number of consumers in tiered-consumers runs.
     #[arg(long = "tiered-consumers", default_value_t = 100, value_parser = value_parser!(u32).range(1..=1_000))]
     pub consumers: u32,
+    /// Stores that tiered-produce compares with a node without tiering.
+    #[arg(
+        long = "tiered-stores",
+        value_enum,
+        value_delimiter = ',',
+        default_value = "s3,proxy,directory,stalled"
+    )]
+    pub stores: Vec<Store>,
     /// Priority of S3 in tiered-produce runs, since a real store does not use the broker's cores.
     #[arg(long = "tiered-s3-priority", value_enum, default_value = "idle")]
     pub s3_priority: s3::Priority,

@@ -12,10 +12,12 @@ use benches::{BenchError, IoErrorContextExt, Result};
 use launch::http_proxy::Fault;
 
 use super::BenchScenarioRunner;
+use crate::machine;
 use crate::options::BrokerComparisonBenchParticipant::Chiplog;
 use crate::scenario::BenchScenario::{
     OpenLoop, TieredConsumers, TieredDirectory, TieredProduce, TieredS3,
 };
+use crate::tiered::Store;
 use crate::tiered::node::TieredNode;
 use crate::tiered::s3::{Priority, S3};
 use crate::tiered::topic::TieredTopic;
@@ -24,25 +26,15 @@ use crate::workloads::{self, NamedMetrics, RECORD_BYTES};
 const AMPLIFICATION: &str = "read from the store / consumed";
 const RESIDENT: &str = "resident at most, MiB";
 
-/// The store beside which producers are measured.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Store {
-    None,
-    S3,
-    /// The proxy receives the uploads and discards them. It stands for a store that does not share cores and disk.
-    Proxy,
-    Directory,
-    Stalled,
-}
-
-/// The stores that are compared with none, and the names of their figures: p99, p99.9, its ratio, and the share copied.
-const STORES: [(Store, [&str; 3], Option<&str>); 4] = [
+/// The stores that are compared with none, and the names of their figures: p99, p99.9, its ratio, steal time, and the share copied.
+const STORES: [(Store, [&str; 4], Option<&str>); 4] = [
     (
         Store::S3,
         [
             "p99 copying to S3, ms",
             "p99.9 copying to S3, ms",
             "p99.9 copying to S3 / without",
+            "steal time copying to S3, s",
         ],
         Some("copied to S3 meanwhile, %"),
     ),
@@ -52,6 +44,7 @@ const STORES: [(Store, [&str; 3], Option<&str>); 4] = [
             "p99 copying to the proxy, ms",
             "p99.9 copying to the proxy, ms",
             "p99.9 copying to the proxy / without",
+            "steal time copying to the proxy, s",
         ],
         Some("copied to the proxy meanwhile, %"),
     ),
@@ -61,6 +54,7 @@ const STORES: [(Store, [&str; 3], Option<&str>); 4] = [
             "p99 copying to a directory, ms",
             "p99.9 copying to a directory, ms",
             "p99.9 copying to a directory / without",
+            "steal time copying to a directory, s",
         ],
         Some("copied to the directory meanwhile, %"),
     ),
@@ -70,6 +64,7 @@ const STORES: [(Store, [&str; 3], Option<&str>); 4] = [
             "p99 while S3 stalls, ms",
             "p99.9 while S3 stalls, ms",
             "p99.9 while S3 stalls / without",
+            "steal time while S3 stalls, s",
         ],
         None,
     ),
@@ -79,6 +74,7 @@ const STORES: [(Store, [&str; 3], Option<&str>); 4] = [
 struct Turn {
     latency: LatencyPercentiles,
     copied_percent: f64,
+    steal_seconds: f64,
 }
 
 impl BenchScenarioRunner<'_> {
@@ -179,9 +175,12 @@ impl BenchScenarioRunner<'_> {
             &self.dir,
             self.options.tiered.s3_priority,
         )?;
+        let mut stores = STORES.to_vec();
+        stores.retain(|it| self.options.tiered.stores.contains(&it.0));
         for run in 0..self.options.runs {
-            let mut order = Vec::from_iter([Store::None].into_iter().chain(STORES.map(|it| it.0)));
-            order.rotate_left(run % (STORES.len() + 1));
+            let mut order = vec![Store::None];
+            order.extend(stores.iter().map(|it| it.0));
+            order.rotate_left(run % (stores.len() + 1));
             let mut turns = HashMap::new();
             for store in order {
                 turns.insert(store, self.produce_beside(store, &server)?);
@@ -190,16 +189,22 @@ impl BenchScenarioRunner<'_> {
             let mut figures = vec![
                 ("p99 without tiering, ms", none.p99_ns.millis()),
                 ("p99.9 without tiering, ms", none.p99_9_ns.millis()),
+                (
+                    "steal time without tiering, s",
+                    turns[&Store::None].steal_seconds,
+                ),
             ];
-            for (store, [p99, p99_9, ratio], copied) in STORES {
+            for &(store, [p99, p99_9, ratio, steal], copied) in &stores {
                 let Turn {
                     latency,
                     copied_percent,
+                    steal_seconds,
                 } = &turns[&store];
                 figures.extend([
                     (p99, latency.p99_ns.millis()),
                     (p99_9, latency.p99_9_ns.millis()),
                     (ratio, latency.p99_9_ns.millis() / none.p99_9_ns.millis()),
+                    (steal, *steal_seconds),
                 ]);
                 figures.extend(copied.map(|name| (name, *copied_percent)));
             }
@@ -234,7 +239,9 @@ impl BenchScenarioRunner<'_> {
             });
         let node = TieredNode::start(Chiplog, options, &self.dir, settings)?;
         self.settle((options.rate as f64 * options.seconds) as u64 * 3 * RECORD_BYTES as u64);
+        let stolen_before = machine::steal_seconds();
         let latency = node.produce(load)?.latency_from_intended;
+        let steal_seconds = machine::steal_seconds() - stolen_before;
         let copied: i64 = node
             .offsets(BenchOffsetSpec::LatestTiered)?
             .iter()
@@ -256,6 +263,7 @@ impl BenchScenarioRunner<'_> {
         Ok(Turn {
             latency: latency.expect("the load has a rate"),
             copied_percent: 100.0 * copied as f64 / records as f64,
+            steal_seconds,
         })
     }
 }

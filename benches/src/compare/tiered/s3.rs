@@ -11,13 +11,21 @@ use super::TieredOptions;
 use crate::broker::free_address;
 
 const BUCKET: &str = "bench";
+/// Go uses one core at a time, and keeps its memory, whose page faults otherwise take much of its time. A virtual machine
+/// whose cores are all busy can exceed its host's CPU quota, which stops the broker too, whatever the priorities are.
+const ON_ONE_CORE: &[(&str, &str)] = &[
+    ("GOMAXPROCS", "1"),
+    ("GOGC", "off"),
+    ("GOMEMLIMIT", "768MiB"),
+    ("GODEBUG", "madvdontneed=0"),
+];
 
 /// The scheduling policy of the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Priority {
     /// Like the broker.
     Normal,
-    /// Only the time that the broker and the load leave.
+    /// Only the time that the broker and the load leave, and one core at a time.
     Idle,
 }
 
@@ -35,10 +43,11 @@ impl S3 {
         }
         // A process inherits the priority of the thread that starts it.
         let start = || {
-            if priority == Priority::Idle {
-                ring::set_idle_policy()?;
-            }
-            SeaweedFs::start(&program, &dir.join("s3"), ports)
+            let variables = match priority {
+                Priority::Normal => &[],
+                Priority::Idle => ring::set_idle_policy().map(|()| ON_ONE_CORE)?,
+            };
+            SeaweedFs::start(&program, &dir.join("s3"), ports, variables)
         };
         let server =
             thread::scope(|scope| scope.spawn(start).join().expect("the start does not panic"));
