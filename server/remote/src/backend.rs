@@ -5,6 +5,7 @@
 mod connections;
 mod credentials;
 pub(crate) mod directory;
+mod paced_body;
 mod s3;
 mod stall;
 
@@ -25,7 +26,9 @@ use object_store::{
     ObjectStoreExt, PutPayload,
 };
 
+use self::connections::Connector;
 use self::directory::Directory;
+use self::paced_body::BodyRate;
 use crate::memory::{BLOCK_BYTES, Buffer};
 use crate::worker::unblock;
 use crate::{Error, ErrorKind, ObjectName, Result};
@@ -52,6 +55,8 @@ pub(crate) struct Backend {
     attributes: Attributes,
     /// The size of each part of an upload but the last.
     pub part_bytes: usize,
+    /// It has no effect on a directory, whose parts are small.
+    pub body_rate: BodyRate,
 }
 
 enum Kind {
@@ -66,21 +71,27 @@ impl Backend {
             kind: Kind::Directory(directory),
             attributes: Attributes::new(),
             part_bytes: BLOCK_BYTES,
+            body_rate: BodyRate::default(),
         }
     }
 
     /// Sends no request. `stall_max` applies unless the settings have their own. Blocks.
     pub fn s3(config: &S3Config, stall_max: Duration) -> Result<Backend> {
         let name = format!("bucket {} at {}", config.bucket, config.endpoint);
-        let client = s3::client(config, config.stall_max.unwrap_or(stall_max));
-        let client =
-            client.map_err(|cause| ErrorKind::Unavailable.because(format!("{name}: {cause}")))?;
+        let body_rate = BodyRate::default();
+        let connector = Connector {
+            stall_max: config.stall_max.unwrap_or(stall_max),
+            body_rate: body_rate.clone(),
+        };
+        let client = s3::client(config, connector)
+            .map_err(|cause| ErrorKind::Unavailable.because(format!("{name}: {cause}")))?;
         let class = config.storage_class.clone();
         Ok(Backend {
             name,
             kind: Kind::S3(client),
             attributes: Attributes::from_iter(class.map(|it| (Attribute::StorageClass, it))),
             part_bytes: config.part_bytes,
+            body_rate,
         })
     }
 

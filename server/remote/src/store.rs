@@ -73,6 +73,8 @@ pub struct Statistics {
     pub uploads_max: u64,
     /// The rate to which they are limited at present.
     pub upload_bytes_per_second_max: u64,
+    /// The size of the segments that wait, if they take minutes at the quota.
+    pub backlog_bytes_behind_quota: Option<u64>,
     /// As stored, with indexes and manifests.
     pub downloaded_bytes: u64,
     /// As stored, with indexes and manifests.

@@ -32,7 +32,8 @@ struct Local {
 impl Local {
     fn new(start: i64, batches: i64, batch_bytes: usize) -> Local {
         let (mut log, mut indexes) = (Vec::new(), SegmentIndexes::default());
-        let value = test_rng::Rng::new(1).bytes(batch_bytes / 2);
+        let values = test_rng::Rng::new(1).bytes(batch_bytes.div_ceil(2));
+        let values = [&values[..batch_bytes / 2], &values];
         for base in (start..start + 2 * batches).step_by(2) {
             let relative = ((base + 1 - start) as u32).to_be_bytes();
             if base > start {
@@ -47,11 +48,11 @@ impl Local {
                 base_offset: Offset(base),
                 ..BatchOptions::default()
             });
-            for timestamp in [base, base + 1].map(TimestampMs) {
+            for (timestamp, value) in (base..).map(TimestampMs).zip(values) {
                 batch.append(&NewRecord {
                     timestamp,
                     key: None,
-                    value: Some(&value),
+                    value: Some(value),
                     headers: &[],
                 });
             }

@@ -1,6 +1,6 @@
 //! Limits the bytes a second of uploads or of downloads, at a rate that can change at any time.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use ring::rate_limiter::RateLimiter;
@@ -11,6 +11,8 @@ const BURST: Duration = Duration::from_millis(100);
 
 pub(crate) struct Throttle {
     bytes_per_second: AtomicU64,
+    /// From [`Self::count`], until `limiter` is next locked.
+    unrecorded_bytes: AtomicI64,
     /// Held while waiting, so that transfers pass in order.
     limiter: Mutex<RateLimiter>,
 }
@@ -19,6 +21,7 @@ impl Throttle {
     pub fn new(bytes_per_second: u64) -> Throttle {
         Throttle {
             bytes_per_second: AtomicU64::new(bytes_per_second),
+            unrecorded_bytes: AtomicI64::new(0),
             limiter: Mutex::default(),
         }
     }
@@ -48,8 +51,67 @@ impl Throttle {
             .then(|| limiter.record(bytes as f64))
     }
 
+    /// Counts bytes that do not wait. A negative number takes back some that have passed.
+    pub fn count(&self, bytes: i64) {
+        self.unrecorded_bytes.fetch_add(bytes, Relaxed);
+    }
+
     fn delay(&self, limiter: &mut RateLimiter) -> Option<Duration> {
+        limiter.record(self.unrecorded_bytes.swap(0, Relaxed) as f64);
         let rate = self.rate() as f64;
         limiter.delay(rate, Instant::now()).checked_sub(BURST)
+    }
+}
+
+/// Bytes that have passed a throttle and are not used yet. They are returned when this is dropped, since
+/// a transfer can fail, or shrink by compression.
+pub(crate) struct Credit<'a> {
+    throttle: &'a Throttle,
+    /// Negative if more was used than had passed.
+    bytes: i64,
+}
+
+impl<'a> Credit<'a> {
+    pub fn new(throttle: &'a Throttle) -> Self {
+        Credit { throttle, bytes: 0 }
+    }
+
+    /// Waits for the throttle unless it has `bytes` already.
+    pub async fn raise_to(&mut self, bytes: usize) {
+        let lacking = bytes as i64 - self.bytes;
+        if lacking > 0 {
+            self.throttle.pass(lacking as usize).await;
+            self.bytes += lacking;
+        }
+    }
+
+    pub fn spend(&mut self, bytes: usize) {
+        self.bytes -= bytes as i64;
+    }
+}
+
+impl Drop for Credit<'_> {
+    fn drop(&mut self) {
+        self.throttle.count(-self.bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::block_on;
+
+    #[test]
+    fn only_spent_credit_delays_later_transfers() {
+        const BYTES: usize = 1 << 20;
+        for (raised, spent) in [(BYTES, 0), (BYTES, BYTES / 2), (0, BYTES)] {
+            let throttle = Throttle::new(1);
+            let mut credit = Credit::new(&throttle);
+            block_on(credit.raise_to(raised));
+            assert_eq!(throttle.try_pass(0).is_some(), raised == 0);
+            credit.spend(spent);
+            drop(credit);
+            assert_eq!(throttle.try_pass(0).is_some(), spent == 0);
+        }
     }
 }

@@ -30,7 +30,7 @@ use self::source::Source;
 use crate::backend::Backend;
 use crate::format::key;
 use crate::memory::Memory;
-use crate::throttle::Throttle;
+use crate::throttle::{Credit, Throttle};
 use crate::worker::{PARALLEL_MAX, spawn, stopped};
 use crate::{ErrorKind, Indexes, Manifest, Result, Statistics, Suffix, lock};
 
@@ -54,6 +54,7 @@ pub(crate) struct Writer {
 impl Writer {
     pub fn new(config: &StoreConfig, backend: Backend, worker: &Handle) -> Writer {
         let pace = Pace::default();
+        backend.body_rate.set(pace.body_bytes_per_second());
         Writer {
             memory: Memory::new(config.uploads_max * 2 * backend.part_bytes),
             backend,
@@ -98,6 +99,7 @@ impl Writer {
         let mut pace = lock(&self.pace);
         change(&mut pace);
         self.throttle.set_rate(pace.bytes_per_second());
+        self.backend.body_rate.set(pace.body_bytes_per_second());
     }
 
     pub fn set_uploads_max(self: &Arc<Self>, count: usize) {
@@ -121,6 +123,7 @@ impl Writer {
             .uploads_max
             .saturating_sub(self.uploads.available_permits() as u64);
         statistics.upload_bytes_per_second_max = self.throttle.rate();
+        statistics.backlog_bytes_behind_quota = lock(&self.pace).backlog_behind_quota();
         statistics.uploaded_bytes = self.uploaded_bytes.load(Relaxed);
     }
 
@@ -143,14 +146,7 @@ impl Writer {
         let mut source = Source::open(local.log, segment, &indexes, &self.config).await?;
 
         let mut parts = Parts::new(self, key(Suffix::Log)?);
-        let sent = unless_cancelled(caller, async {
-            while let Some(piece) = source.next(&self.memory).await? {
-                self.throttle.pass(piece.len()).await;
-                parts.push(piece).await?;
-            }
-            parts.flush().await
-        });
-        let sent = sent.await;
+        let sent = unless_cancelled(caller, self.send_log(&mut source, &mut parts)).await;
         parts.end(sent).await?;
 
         let mut end = 0;
@@ -168,11 +164,11 @@ impl Writer {
             (Suffix::Indexes, indexes),
             (Suffix::Manifest, manifest.encode().into()),
         ] {
-            let passed = async {
-                self.throttle.pass(content.content_length()).await;
-                Ok(())
-            };
-            unless_cancelled(caller, passed).await?;
+            if caller.is_closed() {
+                return cancelled();
+            }
+            // They do not wait behind the parts of other segments.
+            self.throttle.count(content.content_length() as i64);
             stored_bytes += content.content_length() as u64;
             self.put(&key(suffix)?, content).await?;
         }
@@ -182,6 +178,21 @@ impl Writer {
             segment,
             stored_bytes,
         ))
+    }
+
+    /// Waits for the rate before it reads each part. If uploads took turns piece by piece, their parts would
+    /// all be full, and be sent, at the same moment.
+    async fn send_log(&self, source: &mut Source<'_>, parts: &mut Parts<'_>) -> Result<()> {
+        let mut credit = Credit::new(&self.throttle);
+        loop {
+            let rest_of_part = source.unread_bytes().min(parts.free_bytes());
+            credit.raise_to(rest_of_part).await;
+            let Some(piece) = source.next(&self.memory).await? else {
+                return parts.flush().await;
+            };
+            credit.spend(piece.len());
+            parts.push(piece).await?;
+        }
     }
 
     async fn put(&self, key: &str, content: PutPayload) -> Result<()> {
@@ -212,7 +223,11 @@ async fn unless_cancelled<T>(
 ) -> Result<T> {
     tokio::select! {
         biased;
-        () = caller.closed() => Err(ErrorKind::Local.because("the upload was cancelled")),
+        () = caller.closed() => cancelled(),
         result = work => result,
     }
+}
+
+fn cancelled<T>() -> Result<T> {
+    Err(ErrorKind::Local.because("the upload was cancelled"))
 }

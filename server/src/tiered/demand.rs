@@ -7,6 +7,7 @@ use remote::Demand;
 
 use super::{copy, remote};
 use crate::clock;
+use crate::logging::rate_limit::LineLimit;
 use crate::partition::Partition;
 use crate::shard::Shard;
 
@@ -24,7 +25,25 @@ pub async fn report_forever(shard: Rc<Shard>) {
             }
         }
         remote(&shard).store.set_demand(shard.id.0, total);
+        if total.backlog_bytes > 0 {
+            log_wait_for_quota(&shard);
+        }
         ring::timer::sleep(INTERVAL).await;
+    }
+}
+
+fn log_wait_for_quota(shard: &Shard) {
+    static LINES: LineLimit = LineLimit::few();
+    let statistics = remote(shard).store.statistics();
+    if let Some(bytes) = statistics.backlog_bytes_behind_quota
+        && LINES.due(()).is_some()
+    {
+        let quota = statistics.upload_bytes_per_second_max;
+        tracing::info!(
+            "segments of {bytes} bytes stay on the disk until they are copied to tiered storage, which takes {} s at the quota of {quota} \
+             bytes/s (remote.log.manager.copy.max.bytes.per.second or rsm.config.upload.rate.limit.bytes.per.second)",
+            bytes / quota.max(1)
+        );
     }
 }
 

@@ -5,7 +5,9 @@ use std::process::{Command, Stdio};
 
 use chiplog_tests::certificates::CertificateAuthority;
 use chiplog_tests::node::{Node, Setup};
-use chiplog_tests::tiered::{self, ACCESS_KEY, EARLIEST_LOCAL, Fault, Log, SECRET_KEY, Store};
+use chiplog_tests::tiered::{
+    self, ACCESS_KEY, EARLIEST_LOCAL, Fault, Log, Request, SECRET_KEY, Store,
+};
 
 const KEY_ID: &str = "rsm.config.storage.aws.access.key.id";
 const SECRET: &str = "rsm.config.storage.aws.secret.access.key";
@@ -99,6 +101,39 @@ fn a_failed_upload_in_parts_is_aborted_and_repeated() {
     log.wait_for_offset(&node, EARLIEST_LOCAL, 1);
     assert!(store.proxy().faults() > 0);
     log.assert_complete(&node);
+}
+
+#[test]
+fn uploads_wait_for_a_low_quota_between_whole_parts_and_say_so() {
+    let store = Store::s3();
+    let part_size = "rsm.config.storage.s3.multipart.upload.part.size";
+    let quota = "remote.log.manager.copy.max.bytes.per.second";
+    let setup = tiered::setup(&store).with(part_size, "5242880");
+    let node = Node::start_with(setup.with(quota, "1000"));
+    let is_part = |it: &Request| it.target.contains("partNumber=");
+    store
+        .proxy()
+        .fail(move |it| is_part(it).then_some(Fault::StallResponse));
+    let logs = ["a", "b"].map(|topic| {
+        let mut log = Log::create(&node, topic);
+        tiered::alter(&node, topic, "segment.bytes=12050000");
+        log.write_segments(&node, 12);
+        log
+    });
+    store.wait_until_stalled();
+    store.proxy().repair();
+    node.wait_for_line(&["at the quota of 1000 bytes/s", quota]);
+    let requests = store.proxy().take_requests();
+    let mut parts = Vec::from_iter(requests.into_iter().filter(is_part).map(|it| it.target));
+    parts.dedup();
+    assert_eq!(parts.len(), 1, "{parts:?}");
+
+    let command = format!("configs --alter --broker-defaults --add-config {quota}=100000000");
+    tiered::run(&node, &command).succeeded();
+    for log in &logs {
+        log.wait_until_tiered(&node);
+        log.assert_complete(&node);
+    }
 }
 
 #[test]

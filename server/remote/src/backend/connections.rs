@@ -13,8 +13,8 @@ use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody,
-    HttpResponse, HttpResponseBody, HttpService,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
+    HttpResponseBody, HttpService,
 };
 use security::tls::{TlsClientContext, TlsPeerRole, TlsSettings, explain_io};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -22,6 +22,7 @@ use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 
+use super::paced_body::{BodyRate, PacedBody};
 use super::stall::WatchedStream;
 use crate::worker::unblock;
 use crate::{ErrorKind, lock};
@@ -32,7 +33,7 @@ const BUFFER_BYTES_MAX: usize = 128 << 10;
 const BODY_BYTES_MAX: usize = crate::Manifest::BYTES_MAX as usize;
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
-type Sender = SendRequest<HttpRequestBody>;
+type Sender = SendRequest<PacedBody>;
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
@@ -40,12 +41,14 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 #[derive(Debug)]
 pub(super) struct Connector {
     pub stall_max: Duration,
+    pub body_rate: BodyRate,
 }
 
 impl HttpConnector for Connector {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(Connections {
             stall_max: self.stall_max,
+            body_rate: self.body_rate.clone(),
             tls: OnceCell::new(),
             open: Mutex::default(),
         }))
@@ -55,6 +58,7 @@ impl HttpConnector for Connector {
 #[derive(Debug)]
 struct Connections {
     stall_max: Duration,
+    body_rate: BodyRate,
     tls: OnceCell<TlsClientContext>,
     /// Each with the address of its last request. It is ready when that response has been read.
     open: Mutex<Vec<(Uri, Sender)>>,
@@ -89,6 +93,7 @@ impl Connections {
                 .await
                 .map_err(|cause| format!("cannot connect to {authority}: {cause}"))?,
         };
+        let request = request.map(|body| PacedBody::new(body, &self.body_rate));
         let response = sender.send_request(request).await?;
         lock(&self.open).push((uri, sender));
         let bytes_max = match response.status() {

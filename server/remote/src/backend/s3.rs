@@ -22,7 +22,8 @@ const BACKOFF: BackoffConfig = BackoffConfig {
     base: 3.0,
 };
 
-pub(super) fn client(config: &S3Config, stall_max: Duration) -> Result<AmazonS3, String> {
+pub(super) fn client(config: &S3Config, connector: Connector) -> Result<AmazonS3, String> {
+    let stall_max = connector.stall_max;
     let builder = AmazonS3Builder::new()
         .with_bucket_name(&config.bucket)
         .with_region(&config.region)
@@ -31,7 +32,7 @@ pub(super) fn client(config: &S3Config, stall_max: Duration) -> Result<AmazonS3,
         .with_unsigned_payload(!config.signs_content)
         // Not every service has the request for several keys.
         .with_disable_bulk_delete(true)
-        .with_http_connector(Connector { stall_max })
+        .with_http_connector(connector)
         .with_retry(RetryConfig {
             backoff: BACKOFF,
             max_retries: RETRIES_MAX,

@@ -86,6 +86,17 @@ fn a_throttled_upload_is_cancelled_with_its_future() {
 }
 
 #[test]
+fn a_segment_may_end_at_the_end_of_a_part() {
+    for parts in [1, 2] {
+        let overhead = Local::new(0, 1, MIB / 2).log.len() - MIB / 2;
+        let local = Local::new(0, 2 * parts, MIB / 2 - overhead);
+        assert_eq!(local.log.len(), parts as usize * MIB);
+        let fixture = Fixture::new("", &[&local]);
+        assert!(fs::read(fixture.path(&local, Suffix::Log)).unwrap() == local.log);
+    }
+}
+
+#[test]
 fn a_vanished_root_is_unavailable_and_not_created_again() {
     let local = Local::new(0, 1, 10);
     let Fixture {

@@ -37,6 +37,19 @@ impl Pace {
         let needed: u64 = self.demands.iter().map(needed).sum();
         self.quota.unwrap_or(BASE_BYTES_PER_SECOND + needed)
     }
+
+    /// The rate within one request, which ends a little before the next one may begin. With a low quota uploads
+    /// wait between requests, since a store ends a slow one.
+    pub fn body_bytes_per_second(&self) -> u64 {
+        let rate = self.bytes_per_second().max(BASE_BYTES_PER_SECOND);
+        rate.saturating_add(rate / 8)
+    }
+
+    /// The bytes of the backlog, if it takes minutes at the quota.
+    pub fn backlog_behind_quota(&self) -> Option<u64> {
+        let bytes: u64 = self.demands.iter().map(|it| it.backlog_bytes).sum();
+        (bytes / BACKLOG_SECONDS > self.quota?).then_some(bytes)
+    }
 }
 
 #[cfg(test)]
@@ -82,6 +95,11 @@ mod tests {
         for quota in [MB, 900 * MB] {
             pace.quota = Some(quota);
             assert_eq!(pace.bytes_per_second(), quota);
+            assert!(pace.body_bytes_per_second() > quota.max(BASE_BYTES_PER_SECOND));
+            assert_eq!(
+                pace.backlog_behind_quota(),
+                (quota == MB).then_some(240 * MB)
+            );
         }
     }
 }

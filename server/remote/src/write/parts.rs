@@ -34,22 +34,21 @@ impl<'a> Parts<'a> {
     }
 
     pub async fn push(&mut self, mut piece: Bytes) -> Result<()> {
-        let part_bytes = self.writer.backend.part_bytes;
         while !piece.is_empty() {
-            if self.bytes == part_bytes {
+            let taken = piece.split_to(piece.len().min(self.free_bytes()));
+            self.bytes += taken.len();
+            self.pieces.push(taken);
+            if self.free_bytes() == 0 {
                 self.send().await?;
                 self.wait_until_sending(1).await?;
             }
-            let taken = piece.split_to(piece.len().min(part_bytes - self.bytes));
-            self.bytes += taken.len();
-            self.pieces.push(taken);
         }
         Ok(())
     }
 
     /// Sends all that does not create the object yet.
     pub async fn flush(&mut self) -> Result<()> {
-        if self.upload.is_some() {
+        if self.upload.is_some() && self.bytes > 0 {
             self.send().await?;
         }
         self.wait_until_sending(0).await
@@ -76,6 +75,11 @@ impl<'a> Parts<'a> {
             let _ = upload.abort().await;
         }
         sent
+    }
+
+    /// What the next part still lacks.
+    pub fn free_bytes(&self) -> usize {
+        self.writer.backend.part_bytes - self.bytes
     }
 
     async fn send(&mut self) -> Result<()> {

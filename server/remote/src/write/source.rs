@@ -72,7 +72,7 @@ impl<'a> Source<'a> {
         } else {
             BLOCK_BYTES
         };
-        let length = step.min(self.segment.size as usize - self.position);
+        let length = step.min(self.unread_bytes());
         if length == 0 {
             self.check
                 .finish()
@@ -89,6 +89,10 @@ impl<'a> Source<'a> {
             sizes.push(piece.len() as u32);
         }
         Ok(Some(piece))
+    }
+
+    pub fn unread_bytes(&self) -> usize {
+        self.segment.size as usize - self.position
     }
 
     pub fn into_chunks(self) -> Chunks {
