@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use ring::rate_limiter::RateLimiter;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Notify};
 
 /// How far transfers may be ahead of the rate, and how soon a waiting one notices a new rate.
 const BURST: Duration = Duration::from_millis(100);
@@ -13,6 +13,7 @@ pub(crate) struct Throttle {
     bytes_per_second: AtomicU64,
     /// From [`Self::count`], until `limiter` is next locked.
     unrecorded_bytes: AtomicI64,
+    recounted: Notify,
     /// Held while waiting, so that transfers pass in order.
     limiter: Mutex<RateLimiter>,
 }
@@ -22,6 +23,7 @@ impl Throttle {
         Throttle {
             bytes_per_second: AtomicU64::new(bytes_per_second),
             unrecorded_bytes: AtomicI64::new(0),
+            recounted: Notify::new(),
             limiter: Mutex::default(),
         }
     }
@@ -38,7 +40,7 @@ impl Throttle {
     pub async fn pass(&self, bytes: usize) {
         let mut limiter = self.limiter.lock().await;
         while let Some(delay) = self.delay(&mut limiter) {
-            tokio::time::sleep(delay.min(BURST)).await;
+            let _ = tokio::time::timeout(delay.min(BURST), self.recounted.notified()).await;
         }
         limiter.record(bytes as f64);
     }
@@ -54,6 +56,7 @@ impl Throttle {
     /// Counts bytes that do not wait. A negative number takes back some that have passed.
     pub fn count(&self, bytes: i64) {
         self.unrecorded_bytes.fetch_add(bytes, Relaxed);
+        self.recounted.notify_one();
     }
 
     fn delay(&self, limiter: &mut RateLimiter) -> Option<Duration> {

@@ -188,6 +188,7 @@ impl Writer {
             let rest_of_part = source.unread_bytes().min(parts.free_bytes());
             credit.raise_to(rest_of_part).await;
             let Some(piece) = source.next(&self.memory).await? else {
+                drop(credit);
                 return parts.flush().await;
             };
             credit.spend(piece.len());

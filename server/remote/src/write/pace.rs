@@ -33,15 +33,13 @@ impl Pace {
     }
 
     pub fn bytes_per_second(&self) -> u64 {
-        let needed = |it: &Demand| it.bytes_per_second + it.backlog_bytes / BACKLOG_SECONDS;
-        let needed: u64 = self.demands.iter().map(needed).sum();
-        self.quota.unwrap_or(BASE_BYTES_PER_SECOND + needed)
+        self.quota.unwrap_or(self.without_quota())
     }
 
-    /// The rate within one request, which ends a little before the next one may begin. With a low quota uploads
-    /// wait between requests, since a store ends a slow one.
+    /// The rate within one request, which ends a little before the next one may begin. A quota does not lower it:
+    /// a store ends a slow request, and a single partition, which pauses between its segments, would not reach the quota.
     pub fn body_bytes_per_second(&self) -> u64 {
-        let rate = self.bytes_per_second().max(BASE_BYTES_PER_SECOND);
+        let rate = self.bytes_per_second().max(self.without_quota());
         rate.saturating_add(rate / 8)
     }
 
@@ -49,6 +47,11 @@ impl Pace {
     pub fn backlog_behind_quota(&self) -> Option<u64> {
         let bytes: u64 = self.demands.iter().map(|it| it.backlog_bytes).sum();
         (bytes / BACKLOG_SECONDS > self.quota?).then_some(bytes)
+    }
+
+    fn without_quota(&self) -> u64 {
+        let needed = |it: &Demand| it.bytes_per_second + it.backlog_bytes / BACKLOG_SECONDS;
+        BASE_BYTES_PER_SECOND + self.demands.iter().map(needed).sum::<u64>()
     }
 }
 
@@ -95,7 +98,7 @@ mod tests {
         for quota in [MB, 900 * MB] {
             pace.quota = Some(quota);
             assert_eq!(pace.bytes_per_second(), quota);
-            assert!(pace.body_bytes_per_second() > quota.max(BASE_BYTES_PER_SECOND));
+            assert!(pace.body_bytes_per_second() > quota.max(BASE_BYTES_PER_SECOND + 52 * MB));
             assert_eq!(
                 pace.backlog_behind_quota(),
                 (quota == MB).then_some(240 * MB)
