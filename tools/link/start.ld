@@ -441,8 +441,6 @@ SECTIONS { .text.start : {
 )
 */libcoordinator-????????????????*.rlib:*(
   .text._R*
-  .text._ZN4core3ptr1*
-  .text._ZN9hashbrown3raw1*
   .text.unlikely._ZN9*
 )
 */libcore-????????????????*.rlib:*(
@@ -503,7 +501,6 @@ SECTIONS { .text.start : {
   .text._ZN6engine6a*
   .text._ZN6engine6ra*
   .text._ZN6engine6tiered3*
-  .text._ZN6engine7compact8*
   .text._ZN6engine7segment10o*
   .text._ZN6engine7segment4*
   .text._ZN6engine7segment6a*
@@ -553,7 +550,6 @@ SECTIONS { .text.start : {
   .text._ZN7*
 )
 */libindicatif-????????????????*.rlib:*(
-  .text._ZN4core3p*
   .text._ZN4core4*
 )
 */libio_uring-????????????????*.rlib:*(
@@ -826,7 +822,8 @@ SECTIONS { .text.start : {
   .text._ZN104_$LT$c*
   .text._ZN104_$LT$server..s*
   .text._ZN105*
-  .text._ZN106_$LT$c*
+  .text._ZN106_$LT$core..iter..adapters..G*
+  .text._ZN106_$LT$core..iter..adapters..f*
   .text._ZN108_$LT$a*
   .text._ZN10c*
   .text._ZN111_$LT$a*
@@ -836,6 +833,7 @@ SECTIONS { .text.start : {
   .text._ZN115*
   .text._ZN116*
   .text._ZN118*
+  .text._ZN11r*
   .text._ZN120_$LT$alloc..collections..b*
   .text._ZN120_$LT$server..ma*
   .text._ZN120_$LT$server..me*
@@ -893,6 +891,7 @@ SECTIONS { .text.start : {
   .text._ZN4core3ptr180*
   .text._ZN4core3ptr20*
   .text._ZN4core3ptr23*
+  .text._ZN4core3ptr25*
   .text._ZN4core3ptr27*
   .text._ZN4core3ptr29*
   .text._ZN4core3ptr30*
@@ -1055,7 +1054,6 @@ SECTIONS { .text.start : {
   .text._ZN6server8metadata7*
   .text._ZN6server9l*
   .text._ZN6server9partition11*
-  .text._ZN6server9partition13*
   .text._ZN6server9partition15*
   .text._ZN6server9partition16T*
   .text._ZN6server9partition4*
