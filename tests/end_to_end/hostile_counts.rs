@@ -27,6 +27,8 @@ const TIMES_MAX: u64 = 8;
 const BEYOND_BYTES: u64 = 24 * MIB;
 /// The limit of debug builds.
 pub const WITNESS_WAITS_MAX: Duration = Duration::from_secs(8);
+/// That limit counts the node's CPU time, and beside other tests a node may get a twentieth of a core.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 
 fn assert_bounded(cases: Vec<Case>) -> io::Result<()> {
     let node = Node::start_with(Setup::new().set("num.shards", "1"));
@@ -41,7 +43,7 @@ fn assert_bounded_on(node: &Node, cases: Vec<Case>) -> io::Result<()> {
     node.create_topic(TOPIC, 1);
     for case in cases {
         let mut client = node.connect();
-        client.set_timeout(Duration::from_secs(300))?;
+        client.set_timeout(RESPONSE_TIMEOUT)?;
         let before = node.reset_peak_bytes();
         let began = Instant::now();
         let (response, waited) = with_concurrent_client(node, || {
@@ -101,7 +103,7 @@ fn assert_bounded_decoding_on(start: fn() -> Node, all: Vec<Many>) -> io::Result
             continue;
         }
         let mut client = node.connect();
-        client.set_timeout(Duration::from_secs(300))?;
+        client.set_timeout(RESPONSE_TIMEOUT)?;
         let before = node.reset_peak_bytes();
         client.send(many.api_key, many.version, &body)?;
         assert_eq!(client.receive()?, None, "{}", many.what);
@@ -135,6 +137,7 @@ pub fn with_concurrent_client<T>(
     let over = AtomicBool::new(false);
     let longest_us = AtomicU64::new(0);
     let mut witness = node.connect();
+    witness.set_timeout(RESPONSE_TIMEOUT)?;
     let worked = thread::scope(|scope| {
         scope.spawn(|| {
             reach("the work is over", Duration::MAX, || {
@@ -274,7 +277,7 @@ fn concurrent_large_requests_wait_for_memory() -> io::Result<()> {
                 .map(|_| {
                     scope.spawn(|| {
                         let mut client = node.connect();
-                        client.set_timeout(Duration::from_secs(300))?;
+                        client.set_timeout(RESPONSE_TIMEOUT)?;
                         client.send(frame.api_key, frame.version, body)?;
                         Ok::<_, io::Error>(client.receive()?.map(|response| response.len()))
                     })

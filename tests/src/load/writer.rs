@@ -5,6 +5,7 @@
 
 use std::ops::RangeFrom;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use crate::state::SOON;
@@ -14,17 +15,20 @@ use rdkafka::error::KafkaResult;
 use rdkafka::message::Message;
 use rdkafka::producer::{BaseRecord, DeliveryResult, Producer, ProducerContext, ThreadedProducer};
 
-use super::history::{Record, SentRecord, WriteOutcome};
+use super::history::{Partition, Record, SentRecord, WriteOutcome};
 use super::progress::ClientActivity;
 use super::{
-    Acks, CALL_TIMEOUT, LAST_WRITER, LoadContext, PLAIN, TOPICS, TRANSACTIONAL, decode, encode,
-    partitions,
+    Acks, CALL_TIMEOUT, LAST_WRITER, LoadContext, PARTITIONS, PLAIN, TOPICS, TRANSACTIONAL, decode,
+    encode, partitions,
 };
 
 const BETWEEN_RECORDS: Duration = Duration::from_millis(50);
 /// How long a transaction stays open after its records, so that most faults find one open.
 const TRANSACTION_TIME: Duration = Duration::from_millis(200);
 const TRANSACTIONS_PER_ABORT: u64 = 4;
+/// With this number of a partition's records in flight, librdkafka 2.12's idempotent producer holds back further ones,
+/// and polls without a pause. That takes the CPU from the brokers for which it waits, so a writer holds them back instead.
+const IN_FLIGHT_MAX: u64 = 5;
 
 const IDEMPOTENT: (&str, &str) = ("enable.idempotence", "true");
 
@@ -35,10 +39,17 @@ pub fn write_plain(name: &'static str, context: &Arc<LoadContext>) {
         Acks::Leader => ("acks", "1"),
     };
     let writer = Writer::new(name, setting, context);
-    for number in (0..).take_while(|_| context.goes_on_after(BETWEEN_RECORDS)) {
-        writer
-            .send(PLAIN, number)
-            .expect("the producer has no fatal error");
+    let reports = &writer.producer.context().reports;
+    let mut sent = [0; PARTITIONS as usize];
+    for due in (1..).take_while(|_| context.goes_on_after(BETWEEN_RECORDS)) {
+        for ((partition, sent), reports) in partitions(PLAIN).zip(&mut sent).zip(reports) {
+            if *sent < reports.load(Relaxed) + IN_FLIGHT_MAX {
+                (*sent..due)
+                    .try_for_each(|number| writer.send_to(partition, number))
+                    .expect("the producer has no fatal error");
+                *sent = due;
+            }
+        }
     }
     writer
         .producer
@@ -87,7 +98,11 @@ impl<'a> Writer<'a> {
             .set("request.timeout.ms", timeout_ms)
             .set("debug", "eos")
             .set_log_level(RDKafkaLogLevel::Debug)
-            .create_with_context(DeliveryRecorder(Arc::clone(context), name))
+            .create_with_context(DeliveryRecorder {
+                context: Arc::clone(context),
+                writer: name,
+                reports: Default::default(),
+            })
             .expect("valid settings");
         Writer {
             name,
@@ -133,29 +148,34 @@ impl<'a> Writer<'a> {
 
     /// Sends the number to each partition of the topic.
     fn send(&self, topic: &'static str, number: u64) -> KafkaResult<()> {
-        for partition in partitions(topic) {
-            let record = Record {
-                partition,
-                writer: self.name,
-                number,
-            };
-            let in_flight = SentRecord {
-                outcome: WriteOutcome::Unknown,
-                offset: None,
-            };
-            self.context.history().sent.insert(record, in_flight);
-            let value = encode(record);
-            let message = BaseRecord::<(), str>::to(topic).partition(partition.1);
-            self.producer
-                .send(message.payload(&value))
-                .map_err(|(error, _)| error)?;
-        }
-        Ok(())
+        partitions(topic).try_for_each(|partition| self.send_to(partition, number))
+    }
+
+    fn send_to(&self, partition: Partition, number: u64) -> KafkaResult<()> {
+        let record = Record {
+            partition,
+            writer: self.name,
+            number,
+        };
+        let in_flight = SentRecord {
+            outcome: WriteOutcome::Unknown,
+            offset: None,
+        };
+        self.context.history().sent.insert(record, in_flight);
+        let value = encode(record);
+        let message = BaseRecord::<(), str>::to(partition.0).partition(partition.1);
+        self.producer
+            .send(message.payload(&value))
+            .map_err(|(error, _)| error)
     }
 }
 
-/// Has the name of its writer.
-struct DeliveryRecorder(Arc<LoadContext>, &'static str);
+struct DeliveryRecorder {
+    context: Arc<LoadContext>,
+    writer: &'static str,
+    /// The number of delivery reports, by the index of the partition.
+    reports: [AtomicU64; PARTITIONS as usize],
+}
 
 impl ClientContext for DeliveryRecorder {
     /// Only its debug log says which broker has made librdkafka raise its epoch.
@@ -164,8 +184,8 @@ impl ClientContext for DeliveryRecorder {
             && let Some((address, _)) = line.split_once(": ProduceRequest")
             && let Some(broker) = address.rsplit('/').next().and_then(|id| id.parse().ok())
         {
-            let error = (Instant::now(), broker, self.1);
-            self.0.history().sequence_errors.push(error);
+            let error = (Instant::now(), broker, self.writer);
+            self.context.history().sequence_errors.push(error);
         }
     }
 }
@@ -174,6 +194,8 @@ impl ProducerContext for DeliveryRecorder {
     type DeliveryOpaque = ();
 
     fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
+        let (Ok(message) | Err((_, message))) = result;
+        self.reports[message.partition() as usize].fetch_add(1, Relaxed);
         match result {
             Ok(message) => {
                 let record = decode(message);
@@ -181,12 +203,12 @@ impl ProducerContext for DeliveryRecorder {
                     outcome: WriteOutcome::Succeeded,
                     offset: Some(message.offset()).filter(|offset| *offset >= 0),
                 };
-                self.0.history().sent.insert(record, acknowledged);
-                self.0
+                self.context.history().sent.insert(record, acknowledged);
+                self.context
                     .progress
                     .succeed(ClientActivity::Produce(record.partition));
             }
-            Err((error, _)) => self.0.count_error("produce", error),
+            Err((error, _)) => self.context.count_error("produce", error),
         }
     }
 }
