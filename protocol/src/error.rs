@@ -242,6 +242,7 @@ impl ResponseErrorCodeCounts {
         none.into_iter().chain(self.others.iter().copied())
     }
 
+    #[inline(never)]
     fn add_error(&mut self, code: i16) {
         let code = ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);
         match self.others.iter_mut().find(|(known, _)| *known == code) {

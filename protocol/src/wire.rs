@@ -6,6 +6,8 @@
 //!   caller checks [`WireDecoder::status`] once at the end of the message. The encoder does the same.
 //! - **The layout is state.** A message sets once whether its version is flexible (KIP-482), and
 //!   strings, bytes, arrays and tagged fields are encoded accordingly.
+//!
+//! Messages have thousands of fields, so the larger primitives are never inlined.
 
 mod decode;
 pub(crate) mod element;

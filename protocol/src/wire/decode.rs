@@ -88,6 +88,7 @@ impl<'a> WireDecoder<'a> {
 
     /// Records an error, unless there is one, and skips the rest of the frame.
     #[cold]
+    #[inline(never)]
     pub fn fail(&mut self, error: DecodeError) {
         self.error.get_or_insert(error);
         self.rest = &[];
@@ -271,6 +272,7 @@ impl<'a> WireDecoder<'a> {
     }
 
     /// Reads a length and that many bytes of UTF-8; not nullable.
+    #[inline(never)]
     pub fn string(&mut self) -> Cow<'a, str> {
         let value = self.nullable_string();
         self.not_null(value)
@@ -292,6 +294,7 @@ impl<'a> WireDecoder<'a> {
     }
 
     /// Reads a length and that many bytes; not nullable.
+    #[inline(never)]
     pub fn bytes(&mut self) -> Cow<'a, [u8]> {
         let value = self.nullable_bytes();
         self.not_null(value)
@@ -326,10 +329,7 @@ impl<'a> WireDecoder<'a> {
         version: i16,
         read: fn(&mut WireDecoder<'a>, i16) -> T,
     ) -> Option<Vec<T>> {
-        let count = self.len()?;
-        if !self.admit(count, least, size_of::<T>()) {
-            return Some(Vec::new());
-        }
+        let count = self.admitted_len(least, size_of::<T>())?;
         let mut elements = Vec::with_capacity(count);
         for _ in 0..count {
             let element = read(self, version);
@@ -431,15 +431,17 @@ impl<'a> WireDecoder<'a> {
         fits
     }
 
-    /// Takes the memory of an array from the budget; records an error if it is exceeded.
-    fn admit(&mut self, count: usize, least: usize, element_bytes: usize) -> bool {
+    /// Reads the length of an array, and takes its memory from the budget. After an error it is 0.
+    #[inline(never)]
+    fn admitted_len(&mut self, least: usize, element_bytes: usize) -> Option<usize> {
+        let count = self.len()?;
         if !self.fits(count, least) {
-            return false;
+            return Some(0);
         }
-        let admitted = self.budget.admit(count, element_bytes);
-        if !admitted {
+        if !self.budget.admit(count, element_bytes) {
             self.fail(DecodeError::OverBudget);
+            return Some(0);
         }
-        admitted
+        Some(count)
     }
 }

@@ -109,6 +109,7 @@ impl WireEncoder {
 
     /// Records an error, unless there is one.
     #[cold]
+    #[inline(never)]
     pub fn fail(&mut self, error: EncodeError) {
         self.error.get_or_insert(error);
     }
@@ -280,6 +281,7 @@ impl WireEncoder {
     }
 
     /// A length of bytes, records or arrays; `None` is null.
+    #[inline(never)]
     fn write_len(&mut self, len: Option<usize>) {
         let Ok(len) = len.map(i32::try_from).transpose() else {
             return self.fail(EncodeError::TooLong);
@@ -296,6 +298,7 @@ impl WireEncoder {
     }
 
     /// A string or null.
+    #[inline(never)]
     pub fn nullable_string(&mut self, value: Option<&str>) {
         // A string has at most 32,767 bytes in both layouts.
         let Ok(len) = value.map(|text| i16::try_from(text.len())).transpose() else {
@@ -314,6 +317,7 @@ impl WireEncoder {
     }
 
     /// A byte string or null.
+    #[inline(never)]
     pub fn nullable_bytes(&mut self, value: Option<&[u8]>) {
         self.write_len(value.map(<[u8]>::len));
         self.raw(value.unwrap_or_default());
@@ -454,6 +458,7 @@ impl WireEncoder {
     }
 
     /// Begins a tagged field, whose value the caller writes next. Tags must ascend.
+    #[inline(never)]
     pub fn begin_tag(
         &mut self,
         tags: &mut UnfinishedTaggedFieldSection,
@@ -467,6 +472,7 @@ impl WireEncoder {
     }
 
     /// Ends a tagged field and inserts its size.
+    #[inline(never)]
     pub fn end_tag(&mut self, tag: UnfinishedTaggedField) {
         let size = self.bytes.len() - tag.at;
         let Ok(size) = u32::try_from(size) else {

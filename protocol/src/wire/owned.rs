@@ -2,14 +2,17 @@
 
 use std::borrow::Cow;
 
+#[inline(never)]
 pub(crate) fn string(value: Cow<'_, str>) -> Cow<'static, str> {
     Cow::Owned(value.into_owned())
 }
 
+#[inline(never)]
 pub(crate) fn nullable_string(value: Option<Cow<'_, str>>) -> Option<Cow<'static, str>> {
     value.map(string)
 }
 
+#[inline(never)]
 pub(crate) fn bytes(value: Cow<'_, [u8]>) -> Cow<'static, [u8]> {
     Cow::Owned(value.into_owned())
 }
