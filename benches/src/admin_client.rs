@@ -347,8 +347,12 @@ impl BenchAdminClient {
         body: impl FnOnce(&mut WireEncoder) -> Result<(), EncodeError>,
     ) -> Result<UndecodedAdminResponse> {
         self.correlation += 1;
+        let request = api.write_request(self.correlation, body)?;
+        self.exchange(api, &request.bytes)
+    }
+
+    fn exchange(&mut self, api: VersionedApi, request: &[u8]) -> Result<UndecodedAdminResponse> {
         let (address, correlation) = (self.broker.address, self.correlation);
-        let request = api.write_request(correlation, body)?;
         let doing = || format!("asking {address} for {:?}", api.key);
         let stream = &mut self.stream;
         if stream
@@ -362,7 +366,7 @@ impl BenchAdminClient {
             ErrorKind::WouldBlock => BenchError::timed_out(doing(), timeout),
             _ => BenchError::io(doing(), error),
         };
-        stream.send_frame(&request.bytes).map_err(failed)?;
+        stream.send_frame(request).map_err(failed)?;
         let bytes = stream.receive_frame(RESPONSE_BYTES_MAX, &|_| false);
         let bytes = bytes.map_err(failed)?;
         Ok(UndecodedAdminResponse {

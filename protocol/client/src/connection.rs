@@ -7,9 +7,10 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use protocol::api::ApiKey;
 use protocol::messages::api_versions::{ApiVersion, ApiVersionsRequest};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
-use protocol::wire::{WireDecoder, WireEncoder};
+use protocol::wire::{DecodeError, EncodeError, WireDecoder, WireEncoder};
 use security::connector::{
     ClientSideAuthenticationError, PlaintextOrTlsClientStream, host_of, is_closed,
 };
@@ -97,18 +98,20 @@ impl ToolBrokerConnection {
 
     /// Returns the newest version that both sides support; fails if it is older than `oldest`.
     pub fn version_of<E: ToolClientRequest>(&self, oldest: i16) -> ClientResult<i16> {
-        let oldest = oldest.max(E::OLDEST);
-        let key = E::KEY.code();
-        let offered = self.versions.iter().find(|api| api.api_key == key);
+        self.version_within(E::KEY, oldest.max(E::OLDEST), E::NEWEST)
+    }
+
+    fn version_within(&self, key: ApiKey, oldest: i16, newest: i16) -> ClientResult<i16> {
+        let offered = self.versions.iter().find(|api| api.api_key == key.code());
         let agreed = offered.and_then(|api| {
-            let newest = api.max_version.min(E::NEWEST);
+            let newest = api.max_version.min(newest);
             (newest >= api.min_version.max(oldest)).then_some(newest)
         });
         agreed.ok_or_else(|| ToolClientError::Unsupported {
             address: self.address.clone(),
-            key: E::KEY,
+            key,
             oldest,
-            newest: E::NEWEST,
+            newest,
         })
     }
 
@@ -135,37 +138,30 @@ impl ToolBrokerConnection {
         request: &E,
         version: i16,
     ) -> ClientResult<E::Response> {
-        self.correlation += 1;
-        let frame = self.frame(request, version)?;
-        let sent = self.renew_session(limits);
-        let sent = sent.and_then(|()| self.stream.send_frame(&frame));
-        sent.map_err(|error| failed(&self.address, error, limits.grace))?;
+        // These steps are not generic, so that they are compiled once for all APIs.
+        self.write_request(limits, E::KEY, version, &|encoder| {
+            request.encode(encoder, version)
+        })?;
         if !request.expects_response() {
             return Ok(E::Response::default());
         }
-        let response = self.receive(limits);
-        let failed = |error| failed(&self.address, error, limits.grace);
-        let response = response.map_err(failed)?;
-        let unreadable = |source| ToolClientError::Decode {
-            address: self.address.clone(),
-            key: E::KEY,
-            source,
-        };
-        let mut decoder = WireDecoder::from_peer(&response);
-        let header_version = E::KEY.spec().response_header_version(version);
-        let header = ResponseHeader::decode(&mut decoder, header_version).map_err(unreadable)?;
-        if header.correlation_id != self.correlation {
-            let text = "received the response to another request";
-            return Err(failed(io::Error::new(ErrorKind::InvalidData, text)));
-        }
-        let response = E::decode(&mut decoder, version).map_err(unreadable)?;
+        let frame = self.receive(limits);
+        let frame = frame.map_err(|error| failed(&self.address, error, limits.grace))?;
+        let mut body = self.response_body(limits, E::KEY, version, &frame)?;
+        let response = E::decode(&mut body, version).map_err(|it| self.unreadable(E::KEY, it))?;
         let throttle_time_ms = u64::try_from(E::throttle_time_ms(&response)).unwrap_or(0);
         self.throttled_until = Instant::now() + Duration::from_millis(throttle_time_ms);
         Ok(response)
     }
 
-    fn frame<E: ToolClientRequest>(&self, request: &E, version: i16) -> ClientResult<Vec<u8>> {
-        let key = E::KEY;
+    fn write_request(
+        &mut self,
+        limits: ToolResponseTimeouts,
+        key: ApiKey,
+        version: i16,
+        body: &dyn Fn(&mut WireEncoder) -> Result<(), EncodeError>,
+    ) -> ClientResult {
+        self.correlation += 1;
         let mut encoder = WireEncoder::with_capacity(256);
         encoder.i32(0);
         let header = RequestHeader {
@@ -176,11 +172,42 @@ impl ToolBrokerConnection {
         };
         let header_version = key.spec().request_header_version(version);
         let encoded = header.encode(&mut encoder, header_version);
-        let encoded = encoded.and_then(|()| request.encode(&mut encoder, version));
+        let encoded = encoded.and_then(|()| body(&mut encoder));
         encoded.map_err(|source| ToolClientError::Encode { key, source })?;
         let length = encoder.wire_len() - 4;
         encoder.patch_i32(0, length as i32);
-        Ok(encoder.finish().bytes)
+        let sent = self.renew_session(limits);
+        let sent = sent.and_then(|()| self.stream.send_frame(&encoder.finish().bytes));
+        sent.map_err(|error| failed(&self.address, error, limits.grace))
+    }
+
+    /// Checks the header of a response, and returns what follows it.
+    fn response_body<'a>(
+        &self,
+        limits: ToolResponseTimeouts,
+        key: ApiKey,
+        version: i16,
+        frame: &'a [u8],
+    ) -> ClientResult<WireDecoder<'a>> {
+        let mut decoder = WireDecoder::from_peer(frame);
+        let header_version = key.spec().response_header_version(version);
+        let header = ResponseHeader::decode(&mut decoder, header_version);
+        let header = header.map_err(|it| self.unreadable(key, it))?;
+        if header.correlation_id != self.correlation {
+            let text = "received the response to another request";
+            let error = io::Error::new(ErrorKind::InvalidData, text);
+            return Err(failed(&self.address, error, limits.grace));
+        }
+        Ok(decoder)
+    }
+
+    fn unreadable(&self, key: ApiKey, source: DecodeError) -> ToolClientError {
+        let address = self.address.clone();
+        ToolClientError::Decode {
+            address,
+            key,
+            source,
+        }
     }
 
     /// Logs in again if the SASL session is about to end.

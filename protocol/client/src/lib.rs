@@ -205,6 +205,13 @@ impl ToolClusterClient {
         &mut self,
         mut attempt: impl FnMut(&mut ToolClusterClient) -> ClientResult<T>,
     ) -> ClientResult<T> {
+        let mut value = None;
+        self.retry_loop(&mut |client| attempt(client).map(|it| value = Some(it)))?;
+        Ok(value.expect("the last attempt has succeeded"))
+    }
+
+    /// Not generic, so that it is compiled once for all callers.
+    fn retry_loop(&mut self, attempt: &mut dyn FnMut(&mut Self) -> ClientResult) -> ClientResult {
         let begin = Instant::now();
         let deadline = self.deadline();
         let mut backoff = ExponentialBackoff::new(&self.settings);
@@ -358,17 +365,26 @@ impl ToolClusterClient {
         request: &E,
         oldest: i16,
     ) -> ClientResult<E::Response> {
+        let limits = self.response_timeouts(address);
+        let response = self
+            .connection(address)?
+            .send_within(limits, request, oldest);
+        response.inspect_err(|error| self.close_if_broken(address, error))
+    }
+
+    fn response_timeouts(&self, address: &str) -> ToolResponseTimeouts {
         let known = self.connections.get(address);
         let throttle_time = known.map_or(Duration::ZERO, ToolBrokerConnection::throttle_time_left);
-        let timeout = self.limited_timeout(self.settings.request_timeout + throttle_time);
-        let grace = self.grace;
-        let connection = self.connection(address)?;
-        let response =
-            connection.send_within(ToolResponseTimeouts { timeout, grace }, request, oldest);
-        if matches!(&response, Err(error) if error.is_connection_error()) {
+        ToolResponseTimeouts {
+            timeout: self.limited_timeout(self.settings.request_timeout + throttle_time),
+            grace: self.grace,
+        }
+    }
+
+    fn close_if_broken(&mut self, address: &str, error: &ToolClientError) {
+        if error.is_connection_error() {
             self.connections.remove(address);
         }
-        response
     }
 
     fn connection(&mut self, address: &str) -> ClientResult<&mut ToolBrokerConnection> {

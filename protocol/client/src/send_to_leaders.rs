@@ -75,11 +75,6 @@ impl ToolClusterClient {
         partitions: &[ClientTopicPartition],
         mut send: impl FnMut(&mut Self, i32, &[ClientTopicPartition]) -> LeaderPartitionResults<T>,
     ) -> ClientResult<ResultsByPartition<T>> {
-        let failed = |partitions: &[ClientTopicPartition], error: &ToolClientError| {
-            let partitions = partitions.iter().cloned();
-            let failed = partitions.map(|at| (at, Err(error.clone())));
-            failed.collect::<ResultsByPartition<T>>()
-        };
         // Partitions without a result are retried.
         let mut responses = failed(
             partitions,
@@ -128,6 +123,14 @@ impl ToolClusterClient {
         }
         Ok((leaders, without))
     }
+}
+
+fn failed<T>(
+    partitions: &[ClientTopicPartition],
+    error: &ToolClientError,
+) -> ResultsByPartition<T> {
+    let partitions = partitions.iter().cloned();
+    partitions.map(|at| (at, Err(error.clone()))).collect()
 }
 
 type PartitionsByLeader = (
