@@ -4,6 +4,7 @@ SECTIONS { chiplog_on_demand : {
   *(chiplog_on_demand .text._ZN7chiplog* .text._ZN7benches* .text._ZN7console* .text._ZN12object_store*)
   */libbenches-*.rlib:*(.text*)
   */libclap*.rlib:*(.text*)
+  */libclient-*.rlib:*(.text*)
   */libconsole-*.rlib:*(.text*)
   */libformats-*.rlib:*(.text*)
   */libindicatif-*.rlib:*(.text*)

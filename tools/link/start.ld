@@ -89,7 +89,8 @@ SECTIONS { .text.start : {
   .text._ZN36*
   .text._ZN3std4sync4o*
   .text._ZN3std6*
-  .text._ZN4core3ops8function6*
+  .text._ZN4core3ops8function6FnOnce4*
+  .text._ZN4core3ops8function6FnOnce9*
   .text._ZN4core3ptr1*
   .text._ZN4core3ptr6*
   .text._ZN4core3ptr7*
@@ -251,6 +252,9 @@ SECTIONS { .text.start : {
   .text*
 )
 */libclap_mangen-????????????????*.rlib:*(
+  .text._ZN4core3*
+  .text._ZN4core5a*
+  .text._ZN8*
   .text._ZN9*
 )
 */libclient-????????????????*.rlib:*(
@@ -314,7 +318,6 @@ SECTIONS { .text.start : {
   .text._ZN4core4iter6traits8iterator8Iterator7*
   .text._ZN4core4iter6traits8iterator8Iterator8fo*
   .text._ZN4core4s*
-  .text._ZN4core5array4*
   .text._ZN4core5slice29_$LT$impl$u20$$u5b$T$u5d$$GT$4*
   .text._ZN4core5slice4i*
   .text._ZN4core6option15Option$LT$T$GT$6m*
@@ -347,7 +350,6 @@ SECTIONS { .text.start : {
   .text._ZN7console7cluster14*
   .text._ZN7console7h*
   .text._ZN7console8*
-  .text._ZN82*
   .text._ZN83*
   .text._ZN85*
   .text._ZN86*
@@ -441,6 +443,7 @@ SECTIONS { .text.start : {
 )
 */libcoordinator-????????????????*.rlib:*(
   .text._R*
+  .text._ZN4core3ptr19*
   .text.unlikely._ZN9*
 )
 */libcore-????????????????*.rlib:*(
@@ -550,6 +553,7 @@ SECTIONS { .text.start : {
   .text._ZN7*
 )
 */libindicatif-????????????????*.rlib:*(
+  .text._ZN4core3p*
   .text._ZN4core4*
 )
 */libio_uring-????????????????*.rlib:*(
@@ -661,7 +665,10 @@ SECTIONS { .text.start : {
   .text._ZN8protocol10*
   .text._ZN8protocol13*
   .text._ZN8protocol16*
+  .text._ZN8protocol4wire5*
   .text._ZN8protocol4wire6decode11WireDecoder1*
+  .text._ZN8protocol4wire6decode11WireDecoder6*
+  .text._ZN8protocol4wire6decode6*
   .text._ZN8protocol4wire6decode7*
   .text._ZN8protocol4wire6e*
   .text._ZN8protocol5*
@@ -672,10 +679,9 @@ SECTIONS { .text.start : {
   .text._ZN8protocol7records8metadata22*
   .text._ZN8protocol7records8metadata3*
   .text._ZN8protocol8messages12a*
-  .text._ZN8protocol8messages13create_topics2*
-  .text._ZN8protocol8messages13create_topics8*
+  .text._ZN8protocol8messages13c*
   .text._ZN8protocol8messages6*
-  .text._ZN8protocol8messages8m*
+  .text._ZN8protocol8messages8*
   .text._ZN8protocol9*
   .text.u*
 )
@@ -816,53 +822,34 @@ SECTIONS { .text.start : {
 )
 */libserver-????????????????*.rlib:*(
   .text._R*
-  .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4f*
-  .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4n*
-  .text._ZN103*
+  .text._ZN102_$LT$c*
   .text._ZN104_$LT$c*
   .text._ZN104_$LT$server..s*
   .text._ZN105*
-  .text._ZN106_$LT$core..iter..adapters..G*
-  .text._ZN106_$LT$core..iter..adapters..f*
-  .text._ZN108_$LT$a*
+  .text._ZN106_$LT$c*
+  .text._ZN108*
   .text._ZN10c*
-  .text._ZN111_$LT$a*
-  .text._ZN111_$LT$c*
-  .text._ZN112*
+  .text._ZN111*
   .text._ZN114*
   .text._ZN115*
   .text._ZN116*
-  .text._ZN118*
-  .text._ZN11r*
-  .text._ZN120_$LT$alloc..collections..b*
-  .text._ZN120_$LT$server..ma*
-  .text._ZN120_$LT$server..me*
-  .text._ZN121*
-  .text._ZN122*
+  .text._ZN120_$LT$server..m*
   .text._ZN123*
   .text._ZN124*
-  .text._ZN125_$LT$a*
   .text._ZN129*
   .text._ZN131*
   .text._ZN132*
   .text._ZN134*
-  .text._ZN136_$LT$s*
-  .text._ZN137*
+  .text._ZN136*
   .text._ZN142*
   .text._ZN36*
-  .text._ZN3std1*
   .text._ZN3std3*
-  .text._ZN3std4p*
-  .text._ZN3std4sync4mpmc17*
-  .text._ZN3std4sync4mpmc4list16Channel$LT$T$GT$4recv2*
+  .text._ZN3std4sync4mpmc1*
+  .text._ZN3std4sync4mpmc4list16*
   .text._ZN3std4sync4mpmc7*
   .text._ZN3std4sync4o*
   .text._ZN3std4sync6*
-  .text._ZN3std6*
   .text._ZN44*
-  .text._ZN48*
-  .text._ZN4core3ops8function5impls79*
-  .text._ZN4core3ops8function5impls8*
   .text._ZN4core3ops8function6FnOnce4*
   .text._ZN4core3ops8function6FnOnce9*
   .text._ZN4core3ptr100*
@@ -873,135 +860,120 @@ SECTIONS { .text.start : {
   .text._ZN4core3ptr105*
   .text._ZN4core3ptr106*
   .text._ZN4core3ptr107*
+  .text._ZN4core3ptr108*
+  .text._ZN4core3ptr109*
+  .text._ZN4core3ptr110*
+  .text._ZN4core3ptr111*
   .text._ZN4core3ptr112*
+  .text._ZN4core3ptr114*
   .text._ZN4core3ptr115*
   .text._ZN4core3ptr119*
   .text._ZN4core3ptr120*
+  .text._ZN4core3ptr122*
+  .text._ZN4core3ptr124*
   .text._ZN4core3ptr125*
   .text._ZN4core3ptr127*
   .text._ZN4core3ptr128*
+  .text._ZN4core3ptr132*
+  .text._ZN4core3ptr133*
+  .text._ZN4core3ptr135*
+  .text._ZN4core3ptr136*
+  .text._ZN4core3ptr138*
   .text._ZN4core3ptr139*
-  .text._ZN4core3ptr161*
-  .text._ZN4core3ptr163*
-  .text._ZN4core3ptr164*
-  .text._ZN4core3ptr165*
-  .text._ZN4core3ptr166*
-  .text._ZN4core3ptr168*
+  .text._ZN4core3ptr140*
+  .text._ZN4core3ptr141*
+  .text._ZN4core3ptr148*
+  .text._ZN4core3ptr149*
+  .text._ZN4core3ptr150*
+  .text._ZN4core3ptr152*
+  .text._ZN4core3ptr16*
+  .text._ZN4core3ptr172*
   .text._ZN4core3ptr179*
-  .text._ZN4core3ptr180*
+  .text._ZN4core3ptr18*
+  .text._ZN4core3ptr19*
   .text._ZN4core3ptr20*
+  .text._ZN4core3ptr21*
+  .text._ZN4core3ptr22*
   .text._ZN4core3ptr23*
-  .text._ZN4core3ptr25*
+  .text._ZN4core3ptr24*
+  .text._ZN4core3ptr26*
   .text._ZN4core3ptr27*
   .text._ZN4core3ptr29*
   .text._ZN4core3ptr30*
+  .text._ZN4core3ptr32*
   .text._ZN4core3ptr35*
+  .text._ZN4core3ptr37*
   .text._ZN4core3ptr41*
+  .text._ZN4core3ptr42*
+  .text._ZN4core3ptr45*
+  .text._ZN4core3ptr47*
   .text._ZN4core3ptr48*
   .text._ZN4core3ptr53*
   .text._ZN4core3ptr58*
   .text._ZN4core3ptr59*
+  .text._ZN4core3ptr60*
   .text._ZN4core3ptr62*
+  .text._ZN4core3ptr63*
   .text._ZN4core3ptr65*
   .text._ZN4core3ptr67*
   .text._ZN4core3ptr68drop_in_place$LT$$*
-  .text._ZN4core3ptr69*
   .text._ZN4core3ptr70*
   .text._ZN4core3ptr71*
   .text._ZN4core3ptr72*
+  .text._ZN4core3ptr73*
   .text._ZN4core3ptr74*
+  .text._ZN4core3ptr75*
+  .text._ZN4core3ptr76drop_in_place$LT$$*
   .text._ZN4core3ptr76drop_in_place$LT$p*
+  .text._ZN4core3ptr76drop_in_place$LT$server..d*
+  .text._ZN4core3ptr79*
+  .text._ZN4core3ptr80*
+  .text._ZN4core3ptr82*
   .text._ZN4core3ptr83*
   .text._ZN4core3ptr84*
   .text._ZN4core3ptr85*
   .text._ZN4core3ptr86*
+  .text._ZN4core3ptr88*
   .text._ZN4core3ptr89*
   .text._ZN4core3ptr90*
   .text._ZN4core3ptr91*
+  .text._ZN4core3ptr92*
   .text._ZN4core3ptr93*
   .text._ZN4core3ptr94*
-  .text._ZN4core3ptr95drop_in_place$LT$s*
+  .text._ZN4core3ptr95*
   .text._ZN4core3ptr96*
   .text._ZN4core3ptr97*
+  .text._ZN4core3ptr98*
   .text._ZN4core3ptr99*
   .text._ZN4core3s*
-  .text._ZN4core4c*
   .text._ZN4core4hash1*
   .text._ZN4core4hash5*
-  .text._ZN4core4iter6*
-  .text._ZN4core4iter8*
-  .text._ZN4core4u*
-  .text._ZN4core5a*
-  .text._ZN4core5slice2*
-  .text._ZN4core5slice5*
-  .text._ZN4core6*
-  .text._ZN4ring1*
-  .text._ZN4ring3*
-  .text._ZN4ring4*
-  .text._ZN4ring5event2*
-  .text._ZN4ring6*
-  .text._ZN4ring7m*
-  .text._ZN4ring7offload1*
-  .text._ZN4ring8*
-  .text._ZN52*
-  .text._ZN53*
+  .text._ZN4r*
   .text._ZN56*
-  .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$1*
   .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$3*
-  .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$5*
   .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$6i*
   .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$6r*
-  .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$7*
   .text._ZN5alloc11collections5btree3map25I*
-  .text._ZN5alloc11collections5btree3map5entry22Entry$LT$K$C$V$C$A$GT$10*
-  .text._ZN5alloc11collections5btree3map5entry22Entry$LT$K$C$V$C$A$GT$14*
   .text._ZN5alloc11collections5btree3set21BTreeSet$LT$T$C$A$GT$8*
+  .text._ZN5alloc11collections5btree4node1*
   .text._ZN5alloc11collections5btree6r*
-  .text._ZN5alloc11collections5btree8*
   .text._ZN5alloc11collections9*
-  .text._ZN5alloc2rc15Rc$LT$T$C$A$GT$9dr*
-  .text._ZN5alloc3s*
-  .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$1*
-  .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$5*
-  .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$6*
-  .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$7*
-  .text._ZN5alloc3vec16in_place_collect18*
-  .text._ZN5alloc4sync11*
-  .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$1*
-  .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9dr*
+  .text._ZN5alloc2rc15*
+  .text._ZN5alloc3*
+  .text._ZN5alloc4sync1*
   .text._ZN5alloc4sync2*
   .text._ZN5alloc5*
   .text._ZN5alloc7*
   .text._ZN5b*
-  .text._ZN63*
   .text._ZN67*
   .text._ZN68*
-  .text._ZN6engine4d*
-  .text._ZN6engine6*
-  .text._ZN6engine9*
+  .text._ZN6e*
   .text._ZN6server10*
-  .text._ZN6server11directories11*
-  .text._ZN6server11directories12*
-  .text._ZN6server11directories13*
-  .text._ZN6server11directories14*
-  .text._ZN6server11directories15*
-  .text._ZN6server11directories19*
-  .text._ZN6server11directories2*
-  .text._ZN6server11directories7*
-  .text._ZN6server11m*
-  .text._ZN6server4node11remote_logs10RemoteLogs5*
-  .text._ZN6server4node13*
-  .text._ZN6server4node14*
-  .text._ZN6server4node15*
-  .text._ZN6server4node16*
-  .text._ZN6server4node17*
-  .text._ZN6server4node18*
-  .text._ZN6server4node2*
-  .text._ZN6server5c*
+  .text._ZN6server11*
+  .text._ZN6server12coordination17S*
+  .text._ZN6server4n*
   .text._ZN6server5kraft7*
-  .text._ZN6server5quota12*
-  .text._ZN6server5quota13*
-  .text._ZN6server5quota14*
+  .text._ZN6server5q*
   .text._ZN6server5shard1*
   .text._ZN6server5shard2*
   .text._ZN6server5shard5*
@@ -1010,38 +982,31 @@ SECTIONS { .text.start : {
   .text._ZN6server5shard9messaging11ShardOutbox4*
   .text._ZN6server5shard9messaging11ShardOutbox7*
   .text._ZN6server5shard9messaging2*
-  .text._ZN6server5shard9messaging38_$LT$impl$u20$server..shard..Shard$GT$1*
-  .text._ZN6server5shard9messaging38_$LT$impl$u20$server..shard..Shard$GT$7*
-  .text._ZN6server5shard9messaging38_$LT$impl$u20$server..shard..Shard$GT$8*
+  .text._ZN6server5shard9messaging3*
   .text._ZN6server5shard9o*
   .text._ZN6server5shard9t*
   .text._ZN6server5start1*
   .text._ZN6server5start22l*
   .text._ZN6server5start5*
   .text._ZN6server5start9*
+  .text._ZN6server6handle10d*
   .text._ZN6server6handle12e*
   .text._ZN6server6handle4*
   .text._ZN6server6handle6t*
   .text._ZN6server6handle7cluster12*
-  .text._ZN6server6handle7records5fetch16*
   .text._ZN6server6tiered7restore13*
   .text._ZN6server7e*
   .text._ZN6server7l*
   .text._ZN6server7metrics1*
   .text._ZN6server7metrics2*
   .text._ZN6server7metrics6*
-  .text._ZN6server7metrics7w*
   .text._ZN6server7metrics8*
   .text._ZN6server7monitor10*
   .text._ZN6server7monitor2*
-  .text._ZN6server7monitor6scrape61_$LT$impl$u20$server..monitor..NodeHealthAndMetricsSource$GT$1*
-  .text._ZN6server7request10ApiRequest13*
-  .text._ZN6server7request10ApiRequest14*
-  .text._ZN6server7request10ApiRequest15*
-  .text._ZN6server7request10ApiRequest19*
+  .text._ZN6server7monitor6scrape61_$LT$impl$u20$server..monitor..NodeHealthAndMetricsSource$GT$14*
+  .text._ZN6server7request10ApiRequest1*
   .text._ZN6server7request10ApiRequest2*
   .text._ZN6server7request10ApiRequest4*
-  .text._ZN6server7request10ApiRequest7*
   .text._ZN6server7request4*
   .text._ZN6server7request5*
   .text._ZN6server8metadata1*
@@ -1054,49 +1019,36 @@ SECTIONS { .text.start : {
   .text._ZN6server8metadata7*
   .text._ZN6server9l*
   .text._ZN6server9partition11*
+  .text._ZN6server9partition14*
   .text._ZN6server9partition15*
-  .text._ZN6server9partition16T*
+  .text._ZN6server9partition2*
   .text._ZN6server9partition4*
   .text._ZN6server9partition7*
   .text._ZN6server9partition9*
   .text._ZN6server9t*
-  .text._ZN70_$LT$alloc..v*
   .text._ZN71*
-  .text._ZN74*
   .text._ZN75*
-  .text._ZN76_$LT$c*
-  .text._ZN77*
-  .text._ZN79_$LT$a*
-  .text._ZN79_$LT$h*
-  .text._ZN79_$LT$r*
-  .text._ZN79_$LT$t*
-  .text._ZN80*
+  .text._ZN76*
+  .text._ZN79*
   .text._ZN83*
-  .text._ZN86_$LT$alloc..v*
-  .text._ZN86_$LT$r*
-  .text._ZN87_$LT$cor*
+  .text._ZN87_$LT$c*
   .text._ZN89*
   .text._ZN8p*
   .text._ZN90_$LT$c*
+  .text._ZN90_$LT$server..c*
   .text._ZN90_$LT$server..m*
   .text._ZN91*
   .text._ZN92*
   .text._ZN93*
-  .text._ZN94_$LT$a*
-  .text._ZN94_$LT$p*
-  .text._ZN94_$LT$s*
+  .text._ZN94*
   .text._ZN96_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone*
   .text._ZN96_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone1*
   .text._ZN97*
-  .text._ZN98_$LT$alloc..v*
-  .text._ZN99_$LT$alloc..collections..btree..map..B*
-  .text._ZN99_$LT$alloc..collections..btree..map..I*
-  .text._ZN99_$LT$s*
+  .text._ZN99*
   .text._ZN9hashbrown1*
-  .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$1*
   .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$3*
-  .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$6i*
-  .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$6r*
+  .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$6*
+  .text._ZN9hashbrown3r*
   .text.unlikely._ZN3*
   .text.unlikely._ZN4*
   .text.unlikely._ZN5*
