@@ -12,6 +12,7 @@ use benches::{BenchError, IoErrorContextExt, Result};
 use launch::http_proxy::Fault;
 
 use super::BenchScenarioRunner;
+use super::probes::during_probes;
 use crate::machine;
 use crate::options::BrokerComparisonBenchParticipant::Chiplog;
 use crate::scenario::BenchScenario::{
@@ -25,6 +26,7 @@ use crate::workloads::{self, NamedMetrics, RECORD_BYTES};
 
 const AMPLIFICATION: &str = "read from the store / consumed";
 const RESIDENT: &str = "resident at most, MiB";
+const EVICTION_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The stores that are compared with none, and the names of their figures: p99, p99.9, its ratio, steal time, and the share copied.
 const STORES: [(Store, [&str; 4], Option<&str>); 4] = [
@@ -240,7 +242,16 @@ impl BenchScenarioRunner<'_> {
         let node = TieredNode::start(Chiplog, options, &self.dir, settings)?;
         self.settle((options.rate as f64 * options.seconds) as u64 * 3 * RECORD_BYTES as u64);
         let stolen_before = machine::steal_seconds();
-        let latency = node.produce(load)?.latency_from_intended;
+        let evict = |_| {
+            let evicted = ring::set_idle_policy().and_then(|()| s3.evict());
+            evicted.context("evicting the volumes of SeaweedFS")
+        };
+        let produced = match (store, options.tiered.s3_priority) {
+            (Store::S3, Priority::Idle) => {
+                during_probes(EVICTION_INTERVAL, evict, || node.produce(load))?.0
+            }
+            _ => node.produce(load)?,
+        };
         let steal_seconds = machine::steal_seconds() - stolen_before;
         let copied: i64 = node
             .offsets(BenchOffsetSpec::LatestTiered)?
@@ -261,7 +272,7 @@ impl BenchScenarioRunner<'_> {
             return Err(BenchError::Unusable(text.to_owned()));
         }
         Ok(Turn {
-            latency: latency.expect("the load has a rate"),
+            latency: produced.latency_from_intended.expect("the load has a rate"),
             copied_percent: 100.0 * copied as f64 / records as f64,
             steal_seconds,
         })

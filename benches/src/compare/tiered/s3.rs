@@ -1,11 +1,13 @@
 //! An S3 server with one bucket, and a proxy in front of it.
 
-use std::path::Path;
-use std::thread;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::{io, thread};
 
 use benches::{IoErrorContextExt, Result};
 use launch::http_proxy::HttpProxy;
 use launch::seaweedfs::SeaweedFs;
+use rustix::fs::{Advice, fadvise};
 
 use super::TieredOptions;
 use crate::broker::free_address;
@@ -25,7 +27,7 @@ const ON_ONE_CORE: &[(&str, &str)] = &[
 pub enum Priority {
     /// Like the broker.
     Normal,
-    /// Only the time that the broker and the load leave, and one core at a time.
+    /// Only the time that the broker and the load leave, one core at a time, and no page cache.
     Idle,
 }
 
@@ -33,6 +35,7 @@ pub enum Priority {
 pub struct S3 {
     pub proxy: HttpProxy,
     server: SeaweedFs,
+    dir: PathBuf,
 }
 
 impl S3 {
@@ -41,20 +44,33 @@ impl S3 {
         for port in &mut ports {
             *port = free_address()?.port();
         }
+        let dir = dir.join("s3");
         // A process inherits the priority of the thread that starts it.
         let start = || {
             let variables = match priority {
                 Priority::Normal => &[],
                 Priority::Idle => ring::set_idle_policy().map(|()| ON_ONE_CORE)?,
             };
-            SeaweedFs::start(&program, &dir.join("s3"), ports, variables)
+            SeaweedFs::start(&program, &dir, ports, variables)
         };
         let server =
             thread::scope(|scope| scope.spawn(start).join().expect("the start does not panic"));
         let server = server.context("starting SeaweedFS")?;
         server.create_bucket(BUCKET).context("creating a bucket")?;
         let proxy = HttpProxy::to(server.port()).context("starting the proxy")?;
-        Ok(S3 { proxy, server })
+        Ok(S3 { proxy, server, dir })
+    }
+
+    /// Starts the writeback of the server's volumes, and drops what is written from the page cache. Otherwise
+    /// every upload takes new memory (see `memory_warm_up`), and the kernel writes a gigabyte at once to the broker's disk.
+    pub fn evict(&self) -> io::Result<()> {
+        for entry in fs::read_dir(&self.dir)? {
+            let path = entry?.path();
+            if path.extension().is_some_and(|it| it == "dat") {
+                fadvise(File::open(path)?, 0, None, Advice::DontNeed)?;
+            }
+        }
+        Ok(())
     }
 
     /// The settings of a broker that connects to the server.
