@@ -1,14 +1,14 @@
 //! Gives the client of S3 fixed responses from a server on loopback: errors, and slow ones.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 use crate::Error;
 use crate::worker::{Priority, Worker};
 
-/// The error of reading a manifest from a server that sends one byte of the body in each `interval`, or all at once.
-fn error_of(status: u16, body: &str, interval: Option<Duration>) -> Error {
+/// A thread and a socket for a server, and a store that connects to it.
+fn server_and_store() -> (Worker, TcpListener, Store) {
     let server = Worker::start("server", Priority::Normal).unwrap();
     let listener =
         block_on(server.run(async { Ok(TcpListener::bind("127.0.0.1:0").await.unwrap()) }))
@@ -18,6 +18,20 @@ fn error_of(status: u16, body: &str, interval: Option<Duration>) -> Error {
          storage.aws.access.key.id=dummy storage.aws.secret.access.key=dummy",
         listener.local_addr().unwrap()
     )));
+    (server, listener, store.unwrap())
+}
+
+async fn skip_head(stream: &mut TcpStream) -> std::io::Result<()> {
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        head.push(stream.read_u8().await?);
+    }
+    Ok(())
+}
+
+/// The error of reading a manifest from a server that sends one byte of the body in each `interval`, or all at once.
+fn error_of(status: u16, body: &str, interval: Option<Duration>) -> Error {
+    let (server, listener, store) = server_and_store();
     let head = format!(
         "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
         body.len()
@@ -25,10 +39,7 @@ fn error_of(status: u16, body: &str, interval: Option<Duration>) -> Error {
     let body = body.to_owned();
     server.handle.spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
-            let mut request = Vec::new();
-            while !request.ends_with(b"\r\n\r\n") {
-                request.push(stream.read_u8().await?);
-            }
+            skip_head(&mut stream).await?;
             stream.write_all(head.as_bytes()).await?;
             let mut ticks = interval.map(tokio::time::interval);
             for byte in body.bytes() {
@@ -40,7 +51,26 @@ fn error_of(status: u16, body: &str, interval: Option<Duration>) -> Error {
         }
         std::io::Result::Ok(())
     });
-    block_on(store.unwrap().manifest("key")).unwrap_err()
+    block_on(store.manifest("key")).unwrap_err()
+}
+
+#[test]
+fn a_request_is_sent_at_the_rate_of_uploads() {
+    let (server, listener, store) = server_and_store();
+    let local = Local::new(0, 16, MIB);
+    let mut body = vec![0; local.log.len()];
+    server
+        .handle
+        .spawn(async move { local.upload(&store).await });
+    let time = block_on(server.run(async move {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        skip_head(&mut stream).await.unwrap();
+        let begin = Instant::now();
+        stream.read_exact(&mut body).await.unwrap();
+        Ok(begin.elapsed())
+    }));
+    // An idle node takes 440 ms, less what the sockets had buffered. A slow machine only adds to that.
+    assert!(time.unwrap() > Duration::from_millis(150));
 }
 
 #[test]

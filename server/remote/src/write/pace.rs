@@ -3,7 +3,7 @@
 //! Partitions with an even load close their segments together. Uploading those at full speed takes the disk, the network
 //! or the CPU from producers, and no one waits for it.
 
-/// For an idle node, and the margin for a busy one.
+/// For a node whose logs grow more slowly.
 const BASE_BYTES_PER_SECOND: u64 = 32 << 20;
 /// A backlog shrinks by this fraction of itself in each second, so a large one is uploaded at full speed.
 const BACKLOG_SECONDS: u64 = 120;
@@ -45,13 +45,17 @@ impl Pace {
 
     /// The bytes of the backlog, if it takes minutes at the quota.
     pub fn backlog_behind_quota(&self) -> Option<u64> {
-        let bytes: u64 = self.demands.iter().map(|it| it.backlog_bytes).sum();
+        let bytes = self.backlog_bytes();
         (bytes / BACKLOG_SECONDS > self.quota?).then_some(bytes)
     }
 
     fn without_quota(&self) -> u64 {
-        let needed = |it: &Demand| it.bytes_per_second + it.backlog_bytes / BACKLOG_SECONDS;
-        BASE_BYTES_PER_SECOND + self.demands.iter().map(needed).sum::<u64>()
+        let growth: u64 = self.demands.iter().map(|it| it.bytes_per_second).sum();
+        (growth + growth / 8).max(BASE_BYTES_PER_SECOND) + self.backlog_bytes() / BACKLOG_SECONDS
+    }
+
+    fn backlog_bytes(&self) -> u64 {
+        self.demands.iter().map(|it| it.backlog_bytes).sum()
     }
 }
 
@@ -78,9 +82,9 @@ mod tests {
 
     #[test]
     fn uploads_keep_up_with_any_load_and_end_any_backlog() {
-        for rate in [0, 50 * MB, 5_000 * MB] {
+        for rate in [0, 30 * MB, 50 * MB, 5_000 * MB] {
             assert_eq!(backlog_after(3_600, rate, 0), 0);
-            assert_eq!(backlog_after(900, rate, 10_000_000 * MB), 0);
+            assert_eq!(backlog_after(1_200, rate, 10_000_000 * MB), 0);
         }
     }
 
@@ -93,12 +97,12 @@ mod tests {
         };
         pace.set_demand(2, demand(90 * MB));
         pace.set_demand(0, demand(20 * MB));
-        pace.set_demand(2, demand(30 * MB));
-        assert_eq!(pace.bytes_per_second(), BASE_BYTES_PER_SECOND + 52 * MB);
+        pace.set_demand(2, demand(60 * MB));
+        assert_eq!(pace.bytes_per_second(), 92 * MB);
         for quota in [MB, 900 * MB] {
             pace.quota = Some(quota);
             assert_eq!(pace.bytes_per_second(), quota);
-            assert!(pace.body_bytes_per_second() > quota.max(BASE_BYTES_PER_SECOND + 52 * MB));
+            assert!(pace.body_bytes_per_second() > quota.max(92 * MB));
             assert_eq!(
                 pace.backlog_behind_quota(),
                 (quota == MB).then_some(240 * MB)
