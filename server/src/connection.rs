@@ -20,6 +20,7 @@ pub(crate) mod registry;
 pub(crate) mod response_queue;
 mod secure;
 mod shard_affinity;
+mod stalls;
 mod throttle;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -206,14 +207,9 @@ impl ClientConnection {
         self.principal.borrow().clone()
     }
 
-    /// When bytes were last received or sent.
+    /// When a receive or a send last began or ended.
     pub fn last_active(&self) -> Instant {
         self.last_active.get()
-    }
-
-    /// Whether a request is incomplete and no more of it has arrived.
-    pub fn waits_for_rest(&self) -> bool {
-        self.partial.get() && self.transport.is_drained()
     }
 
     /// Whether responses are being sent.
@@ -305,6 +301,7 @@ impl ClientConnection {
         if let Some(authentication) = &sasl.authentication {
             reader.set_login_size_max(authentication.frame_bytes_max());
         }
+        self.last_active.set(ring::timer::now());
         let received = self.transport.receive(reader, frames).await;
         let received = received.map_err(|error| self.on_transport_error(&error));
         let bytes = received.ok().filter(|bytes| *bytes > 0)?;
@@ -419,6 +416,7 @@ impl ClientConnection {
                 }
             }
             self.sending.set(true);
+            self.last_active.set(ring::timer::now());
             if !pieces.is_empty() {
                 if let Err(error) = self.transport.send_pieces(pieces).await {
                     self.on_transport_error(&error);

@@ -15,11 +15,6 @@ use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// How often connections are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// The connection is closed if an incomplete request has not continued for this time.
-const PARTIAL_REQUEST_IDLE_MAX: Duration = Duration::from_secs(30);
-/// The connection is closed if the client has not received its responses for this time and other requests
-/// wait for memory.
-const RESPONSE_UNTAKEN_MAX: Duration = Duration::from_secs(30);
 /// The number of ended connections that wait for their socket to be closed. A busy shard accepts many
 /// connections in the time in which it closes one of these.
 const ENDED_WAITING_MAX: usize = 1024;
@@ -161,15 +156,9 @@ impl ConnectionRegistry {
         let is_memory_awaited =
             shard.admission.has_waiting() || store.is_some_and(|it| it.reads_waiting > 0);
         for RegisteredConnection { connection, .. } in self.all.borrow().values() {
-            let idle = now.saturating_duration_since(connection.last_active());
             let silent = now.saturating_duration_since(connection.silent_since());
-            let stalls_others = is_memory_awaited && connection.is_sending();
-            if silent > PARTIAL_REQUEST_IDLE_MAX && connection.waits_for_rest() {
-                connection.close("the rest of a request did not arrive");
-            } else if stalls_others && idle > RESPONSE_UNTAKEN_MAX {
-                connection.close(
-                    "the client does not receive its replies, and other requests wait for memory",
-                );
+            if let Some(reason) = connection.stall(now, is_memory_awaited) {
+                connection.close(reason);
             } else if idle_max.is_some_and(|max| silent > max) && connection.is_idle() {
                 connection.close("idle for longer than connections.max.idle.ms");
             }
