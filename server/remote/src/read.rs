@@ -197,5 +197,6 @@ impl Reader {
         statistics.downloaded_bytes = self.downloaded_bytes.load(Relaxed);
         let loading = self.blocks.loading() + self.layouts.loading() + self.aborts.loading();
         statistics.reads_waiting = (loading as u64).saturating_sub(statistics.downloads);
+        statistics.is_memory_awaited = self.admission.is_exhausted();
     }
 }

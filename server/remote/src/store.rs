@@ -67,6 +67,8 @@ pub struct Statistics {
     pub downloads_max: u64,
     /// Downloads that wait for memory, for the quota or for their turn.
     pub reads_waiting: u64,
+    /// Whether one of those waits for memory that responses may hold.
+    pub is_memory_awaited: bool,
     /// Uploads in progress.
     pub uploads: u64,
     /// The limit of those.

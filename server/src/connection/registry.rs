@@ -154,7 +154,7 @@ impl ConnectionRegistry {
         // Unsent responses also hold buffers of the store.
         let store = shard.node.remote.as_ref().map(|it| it.store.statistics());
         let is_memory_awaited =
-            shard.admission.has_waiting() || store.is_some_and(|it| it.reads_waiting > 0);
+            shard.admission.has_waiting() || store.is_some_and(|it| it.is_memory_awaited);
         for RegisteredConnection { connection, .. } in self.all.borrow().values() {
             let silent = now.saturating_duration_since(connection.silent_since());
             if let Some(reason) = connection.stall(now, is_memory_awaited) {

@@ -23,6 +23,8 @@ pub(super) struct Admission {
     bytes_max: usize,
     /// Held by the download that is first in line.
     line: Mutex<()>,
+    /// Has a second reference while that download waits for memory to be freed.
+    exhausted: Arc<()>,
 }
 
 /// The buffers of one download, or their lengths.
@@ -40,11 +42,17 @@ impl Admission {
             memory: Memory::new(spare_bytes_max),
             bytes_max,
             line: Mutex::new(()),
+            exhausted: Arc::default(),
         }
     }
 
     pub fn has_waiters(&self) -> bool {
         self.line.try_lock().is_err()
+    }
+
+    /// Whether a download waits for memory to be freed. Any thread may ask.
+    pub fn is_exhausted(&self) -> bool {
+        Arc::strong_count(&self.exhausted) > 1
     }
 
     /// What is larger than the whole budget is admitted alone. `evict` returns whether it has dropped something.
@@ -56,6 +64,7 @@ impl Admission {
         let admitted = timeout(WAIT_MAX, async {
             let _first = self.line.lock().await;
             while !self.make_room(lengths, self.bytes_max, evict) && self.memory.used_bytes() > 0 {
+                let _exhausted = self.exhausted.clone();
                 let _ = timeout(RECHECK_INTERVAL, self.memory.freed.notified()).await;
             }
             self.allocate(lengths)

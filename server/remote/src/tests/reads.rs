@@ -200,6 +200,7 @@ fn responses_count_until_they_are_dropped() {
     // A new replica does not wait in that line.
     block_on(store.log_state(&local.segment)).unwrap();
     assert_eq!(store.statistics().reads_waiting, 1);
+    wait_until("memory is awaited", || store.statistics().is_memory_awaited);
     drop(held);
     wait_until("the download outlives its read", || {
         store.statistics().downloaded_bytes > 12_000_000
@@ -221,6 +222,7 @@ fn a_download_waits_for_the_quota_until_that_is_raised() {
     assert!(local.read(store, 2, MIB).now_or_never().is_none());
     block_on(store.probe()).unwrap();
     assert_eq!(store.statistics().reads_waiting, 1);
+    assert!(!store.statistics().is_memory_awaited);
     set_rate(u64::MAX);
     assert_eq!(kind(local.read(store, 2, MIB)), None);
 }
