@@ -135,8 +135,13 @@ mod long {
         });
         to_leader.cut_all_except(cluster[3].process_id());
         cluster[2].stop();
+        // The directory keeps its id. Assigning the replica to a new one changes the partition's epoch, and the
+        // request would be refused for that before the broker's epoch is compared.
+        let properties = cluster[2].log_directory().join("meta.properties");
+        let former = fs::read(&properties).unwrap();
         fs::remove_dir_all(cluster[2].log_directory()).unwrap();
         cluster[2].format_again();
+        fs::write(properties, former).unwrap();
         cluster[2].start_again();
         to_controller.repair();
         cluster[1].wait_for_line(&["INELIGIBLE_REPLICA"]);
