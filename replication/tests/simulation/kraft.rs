@@ -20,6 +20,7 @@ mod schedules;
 
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
+use std::thread;
 
 use self::cluster::KraftCoverage;
 use crate::cluster::StepPrinting;
@@ -36,23 +37,34 @@ fn random_schedules_keep_the_invariants() {
         None => (first..first + count, StepPrinting::Silent),
     };
     let mut seen: BTreeMap<KraftCoverage, u64> = BTreeMap::new();
-    for seed in seeds.clone() {
-        let Ok(cluster) = catch_unwind(|| random_schedule::play(seed, printing)) else {
-            panic!(
-                "seed {seed} failed: CHIPLOG_REPLICATION_SEED={seed} cargo test -p chiplog-replication --test \
-                 simulation kraft::random_schedules_keep"
-            );
-        };
-        for event in cluster.seen {
-            *seen.entry(event).or_default() += 1;
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    thread::scope(|scope| {
+        let threads = Vec::from_iter((0..cores).map(|core| {
+            let share = seeds.clone().skip(core).step_by(cores);
+            scope.spawn(move || Vec::from_iter(share.flat_map(|seed| events_of(seed, printing))))
+        }));
+        for thread in threads {
+            for event in thread.join().expect("no seed fails") {
+                *seen.entry(event).or_default() += 1;
+            }
         }
-    }
+    });
     println!("KRaft, seeds {seeds:?}: {seen:?}");
     if seeds.end - seeds.start >= SEEDS {
         for event in KraftCoverage::EXPECTED {
             assert!(seen.contains_key(&event), "{event:?} never happened");
         }
     }
+}
+
+fn events_of(seed: u64, printing: StepPrinting) -> impl IntoIterator<Item = KraftCoverage> {
+    let Ok(cluster) = catch_unwind(|| random_schedule::play(seed, printing)) else {
+        panic!(
+            "seed {seed} failed: CHIPLOG_REPLICATION_SEED={seed} cargo test -p chiplog-replication --test \
+             simulation kraft::random_schedules_keep"
+        );
+    };
+    cluster.seen
 }
 
 #[test]
