@@ -74,9 +74,13 @@ impl Plan {
             plan.replace_lost(progress)?;
         }
         if plan.has(Kind::TopicId) {
+            let expected = plan.partition.expected_topic_id();
+            // The log of a deleted topic must not get the id of a new one with its name.
             let id = plan
-                .partition
-                .expected_topic_id()
+                .report
+                .topic_id
+                .filter(|own| expected.is_none_or(|it| !is_same_topic(*own, it)))
+                .or(expected)
                 .or(plan.replica.as_ref().and_then(|(_, it)| it.topic_id));
             plan.topic_id = Some(id.ok_or_else(|| refusal(path, "partition.metadata is damaged. Copy that of any other partition or replica of the topic"))?);
         }

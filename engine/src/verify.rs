@@ -18,6 +18,7 @@ mod listed;
 pub(crate) mod log_dir;
 pub(crate) mod partition;
 pub(crate) mod segment;
+mod spacing;
 mod tiered;
 pub(crate) mod transactions;
 mod window;

@@ -261,10 +261,11 @@ impl Rewrite<'_> {
         {
             self.write_snapshot()?;
         }
-        if self.plan.report.epochs.checkpoint.is_none() {
+        let stored = self.plan.report.epochs.checkpoint.as_ref();
+        if stored.is_none() || self.plan.has(Kind::Epochs) {
             checkpoint::write_epochs(
                 &self.staging.path.join(partition_files::EPOCHS),
-                self.epochs.entries(),
+                stored.unwrap_or(&self.epochs).entries(),
             )?;
         }
         self.plan.topic_id.map_or(Ok(()), |id| {

@@ -3,6 +3,7 @@
 mod cases;
 pub(super) mod faults;
 mod random;
+mod spacing;
 
 use super::*;
 use crate::compact::batch_list;

@@ -1,7 +1,7 @@
 //! What a log directory says about its partitions: checkpoints, and the topics' ids in its metadata log.
 
 use super::layout::{Partition, Segment, list};
-use super::{Finding, Kind, Reader};
+use super::{Finding, Kind, Reader, spacing};
 use crate::directory::meta_properties::{self, MetaProperties};
 use crate::directory::{
     CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, LOG_STARTS, METADATA_TOPIC, RECOVERY_POINTS,
@@ -40,12 +40,14 @@ impl LogDir {
         let mut findings = Vec::new();
         let mut offsets = |name| {
             let file = path.join(name);
-            unless_invalid(
-                checkpoint::read_offsets(&file),
-                Kind::Checkpoint,
-                &file,
-                &mut findings,
-            )
+            let read = checkpoint::read_offsets(&file);
+            // Only a note, since a node writes these files again.
+            if read.is_ok()
+                && let Some(cause) = spacing::of_checkpoint(&file)?
+            {
+                findings.push(Finding::new(Kind::Note, file.clone(), cause));
+            }
+            unless_invalid(read, Kind::Checkpoint, &file, &mut findings)
         };
         let identity = path.join(meta_properties::FILE);
         let found = Self {

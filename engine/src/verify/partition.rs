@@ -9,7 +9,7 @@ use super::indexes::Indexes;
 use super::layout::list;
 use super::log_dir::{is_same_topic, unless_invalid};
 use super::transactions::Transactions;
-use super::{Batch, Event, Finding, Kind, Offsets, Partition, Progress, Reader, Segment};
+use super::{Batch, Event, Finding, Kind, Offsets, Partition, Progress, Reader, Segment, spacing};
 use crate::directory::{LOG_STARTS, checkpoint, partition_files};
 use crate::disk::atomic_file;
 use crate::producers::snapshot;
@@ -288,6 +288,8 @@ impl<'a> Check<'a> {
                 file,
                 "it does not have the leader epochs of the batches",
             );
+        } else if is_of_log && let Some(cause) = spacing::of_checkpoint(&file)? {
+            self.add(Kind::Epochs, file, cause);
         }
         for offset in epochs.corrected.keys() {
             let segment = partition
@@ -355,6 +357,11 @@ impl<'a> Check<'a> {
         let file = self.partition.path.join(partition_files::METADATA);
         let read = partition_files::read_topic_id(&self.partition.path);
         self.report.topic_id = unless_invalid(read, Kind::TopicId, &file, &mut Vec::new())?;
+        if self.report.topic_id.is_some()
+            && let Some(cause) = spacing::of_topic_id(&file)?
+        {
+            self.add(Kind::TopicId, file.clone(), cause);
+        }
         match (self.report.topic_id, self.partition.expected_topic_id()) {
             (Some(found), Some(expected)) if found != expected => {
                 // A broker that was down has the log of a deleted topic of this name.
