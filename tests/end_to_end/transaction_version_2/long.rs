@@ -64,14 +64,7 @@ fn kafka_continues_open_and_prepared_transactions() {
         states(&node).pop().unwrap(),
         "v1 PrepareCommit B/1 previous=B client=2"
     );
-    for checkpoint in [
-        "recovery-point-offset-checkpoint",
-        "replication-offset-checkpoint",
-    ] {
-        // The file may not exist.
-        let _ = fs::remove_file(node.log_directory().join(checkpoint));
-    }
-    node.start_again_as(Target::KafkaController(KafkaRelease::V4_3));
+    start_kafka_without_old_leaders(&mut node, ["__transaction_state-0", "written-0"]);
     let [mut open, mut prepared] = [("open", open), ("prepared", prepared)].map(|(id, before)| {
         let mut client = Client::new(&node, id);
         client.producer = before.producer;
@@ -84,6 +77,30 @@ fn kafka_continues_open_and_prepared_transactions() {
     assert_eq!(open.end(5, 0, true), Ok(1));
     open.settle();
     assert_eq!(committed(&node), ["0.0", "0.0", "0.1"]);
+}
+
+/// After a crash, Kafka first leads by the old registration, which then expires. Kafka 4.3.1 takes a partition
+/// without a leader for a deleted one, and can complete a transaction without its marker at that moment.
+/// So Kafka gets the files of `partitions` only after a controlled shutdown has ended the old leadership.
+fn start_kafka_without_old_leaders(node: &mut Node, partitions: [&str; 2]) {
+    let logs = node.log_directory();
+    for name in partitions {
+        fs::rename(logs.join(name), logs.with_file_name(name)).unwrap();
+    }
+    node.start_again_as(Target::KafkaController(KafkaRelease::V4_3));
+    node.stop();
+    for name in partitions {
+        fs::remove_dir_all(logs.join(name)).unwrap();
+        fs::rename(logs.with_file_name(name), logs.join(name)).unwrap();
+    }
+    for file in [
+        ".kafka_cleanshutdown",
+        "recovery-point-offset-checkpoint",
+        "replication-offset-checkpoint",
+    ] {
+        fs::remove_file(logs.join(file)).unwrap();
+    }
+    node.start_again();
 }
 
 /// Kafka's tool that copies records in transactions, and aborts some at random.
