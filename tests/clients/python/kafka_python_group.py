@@ -30,7 +30,7 @@ class Member(threading.Thread):
     """Commits what it has seen before it asks for more."""
 
     def __init__(self, name, bootstrap, topic, group, ledger):
-        super().__init__(name=name)
+        super().__init__(name=name, daemon=True)
         self.leave = threading.Event()
         self.failure = None
         self.ledger = ledger
@@ -47,6 +47,7 @@ class Member(threading.Thread):
         try:
             consumer = KafkaConsumer(**self.settings)
             consumer.subscribe([self.topic], listener=Listener(self.ledger, self.name))
+            consumer.topics()  # Without metadata the join can hang: docs/compatibility.md.
             while not self.leave.is_set():
                 batches = consumer.poll(timeout_ms=100)
                 for records in batches.values():

@@ -39,6 +39,7 @@ def copy_all(bootstrap, source, target, group, count):
         isolation_level="read_committed",
         max_poll_records=count // 20,
     )
+    consumer.topics()  # Without metadata the join can hang: docs/compatibility.md.
     producer = transactional(bootstrap, f"{group}-copier")
     copied = aborted = turn = 0
     while copied < count:
