@@ -120,14 +120,16 @@ fn local_and_remote_partitions_do_not_hold_each_other_up() {
 
 #[test]
 fn a_slow_consumer_gets_remote_records_that_leave_the_cache_between_its_fetches() {
-    let store = Store::directory();
+    let store = Store::s3();
     let setup = tiered::setup(&store).with("rsm.config.fetch.chunk.cache.size", "16777216");
     let node = Node::start_with(setup.with("remote.fetch.max.wait.ms", "600000"));
     partitions::<2>(&node);
     let mut other = Log::create(&node, "other");
     other.tier(&node, 4);
     let firsts = || Fetch::HASTY.send(&node, [0, 100]).map(|it| it.first());
+    store.proxy().fail_all(Fault::Stall);
     assert_eq!(firsts(), [None, Some(100)]);
+    store.proxy().repair();
     // A fetch at the end lasts longer than the result of the download is kept.
     Fetch {
         wait_ms: 2000,
