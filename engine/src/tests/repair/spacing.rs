@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::directory::partition_files::{EPOCHS, METADATA};
-use crate::verify::Kind;
+use crate::verify::{Kind, Selection};
 
 fn append_to(file: &Path, end: &str) {
     edit(file, |it| it.extend(end.bytes()));
@@ -50,4 +50,15 @@ fn the_log_of_a_deleted_topic_keeps_its_id() {
     let originals = plan(&test, None).unwrap().execute(&mut drop).unwrap();
     assert!(originals.is_some());
     assert_eq!(verify(&test).topic_id, Some(id));
+}
+
+#[test]
+fn a_checkpoint_of_the_log_directory_gets_a_note() {
+    let test = random_log(2, 5, Policy::Delete);
+    let root = test.directory.parent().unwrap();
+    let file = root.join(RECOVERY_POINTS);
+    append_to(&file, "\n");
+    let findings = Selection::of(root).unwrap().findings;
+    let found: Vec<_> = findings.iter().map(|it| (it.kind, &it.file)).collect();
+    assert_eq!(found, [(Kind::Note, &file)]);
 }
