@@ -179,6 +179,11 @@ impl<'a> FetchedBatch<'a> {
         self.base_offset() + i64::from(delta)
     }
 
+    /// The epoch of the leader that appended the batch.
+    pub fn leader_epoch(&self) -> i32 {
+        i32::from_be_bytes(self.0[12..16].try_into().expect("four bytes"))
+    }
+
     /// The producer's id.
     pub fn producer(&self) -> i64 {
         self.i64_at(43)

@@ -242,12 +242,17 @@ impl Load {
             stored_batches(&cluster.log(id, &format!("{topic}-{number}")))
         };
         let mut history = self.context.history().clone();
-        for partition @ (topic, number) in partitions(PLAIN) {
+        for partition @ (topic, number) in all_partitions() {
             for batch in FetchedBatch::all(&log(topic, number).concat()) {
-                let offsets = batch.base_offset()..=batch.last_offset();
-                history
-                    .epochs
-                    .extend(offsets.map(|offset| ((partition, offset), batch.producer_epoch())));
+                for offset in batch.base_offset()..=batch.last_offset() {
+                    let place = (partition, offset);
+                    history.leader_epochs.insert(place, batch.leader_epoch());
+                    if topic == PLAIN {
+                        history
+                            .producer_epochs
+                            .insert(place, batch.producer_epoch());
+                    }
+                }
             }
         }
         println!("{}", history.summary());

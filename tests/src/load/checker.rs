@@ -34,6 +34,11 @@ pub enum AnomalyKind {
     TornTransaction,
     /// A consumer returned an offset that is not above the previous one.
     ReadWentBack,
+    /// The first time in a run that a consumer went back to the start of the leader epoch that it was reading, which
+    /// does not fail the run. librdkafka 2.12 does so if a fetch and a metadata update both overtake its
+    /// OffsetForLeaderEpoch request: it compares the old epoch's end with its position in the new epoch. That is rare,
+    /// while a broker's wrong response would reach both consumers.
+    EpochReadAgain,
     /// A consumer left out a record that exists at the end.
     ReadSkipped,
     /// A group's committed offset is not the last acknowledged one, nor one with an unknown outcome.
@@ -70,6 +75,7 @@ pub fn assert_no_anomaly(history: &History) {
         }
     }
     by_kind.remove(&AnomalyKind::SentInTwoEpochs);
+    by_kind.remove(&AnomalyKind::EpochReadAgain);
     assert!(by_kind.is_empty(), "anomalies: {:?}", by_kind.keys());
 }
 
@@ -158,7 +164,9 @@ impl Checker<'_> {
     fn report_copies(&mut self, earlier: ConsumedRecord, later: ConsumedRecord) {
         let history = self.history;
         let epochs = [earlier, later].map(|copy| {
-            let epoch = history.epochs.get(&(copy.record.partition, copy.offset));
+            let epoch = history
+                .producer_epochs
+                .get(&(copy.record.partition, copy.offset));
             epoch.filter(|_| history.final_reads.contains(&copy))
         });
         let acknowledged = history.sent.get(&earlier.record).and_then(|it| it.offset);
@@ -197,7 +205,13 @@ impl Checker<'_> {
             let position = positions.insert(partition, offset + 1).unwrap_or(0);
             let evidence = || format!("{reader} at position {position} read {read}");
             if offset < position {
-                self.report(AnomalyKind::ReadWentBack, evidence());
+                let epoch_start = self.history.epoch_start(partition, position - 1);
+                let again = AnomalyKind::EpochReadAgain;
+                if epoch_start == Some(offset) && self.anomalies.iter().all(|it| it.kind != again) {
+                    self.report(again, evidence());
+                } else {
+                    self.report(AnomalyKind::ReadWentBack, evidence());
+                }
             } else if existing
                 .range((partition, position)..place(read))
                 .next()
@@ -392,7 +406,7 @@ mod tests {
     fn only_unacknowledged_records_may_be_sent_in_a_new_epoch() {
         let found_with = |by_kafka: Option<bool>, acknowledged, epochs: [i16; 4]| {
             let mut history = history(&[acknowledged, None], &[(0, 0), (1, 1), (0, 2), (1, 3)]);
-            history.epochs = (0..).map(|offset| (("t", 0), offset)).zip(epochs).collect();
+            history.producer_epochs = (0..).map(|offset| (("t", 0), offset)).zip(epochs).collect();
             history
                 .is_kafka_at_fault
                 .extend(by_kafka.map(|it| ("w", it)));
@@ -470,6 +484,27 @@ mod tests {
         );
         assert_eq!(found(&[(0, 0), (2, 2)]), [AnomalyKind::ReadSkipped]);
         assert_eq!(found(&[(1, 1), (2, 2)]), [AnomalyKind::ReadSkipped]);
+    }
+
+    #[test]
+    fn only_one_consumer_may_read_its_leader_epoch_again() {
+        use AnomalyKind::{EpochReadAgain, ReadWentBack};
+        let log = [(0, 0), (1, 1), (2, 2), (3, 3)];
+        let found = |readers: &[&'static str], from: usize| {
+            let mut history = history(&[None; 4], &log);
+            history.leader_epochs = (0..).map(|it| (("t", 0), it)).zip([0, 0, 1, 1]).collect();
+            for reader in readers {
+                history
+                    .reads
+                    .insert(reader, reads(&[&log, &log[from..]].concat()));
+            }
+            kinds(history)
+        };
+        assert_eq!(found(&["r"], 2), [EpochReadAgain]);
+        assert_eq!(found(&["r", "s"], 2), [EpochReadAgain, ReadWentBack]);
+        for from in [0, 1, 3] {
+            assert_eq!(found(&["r"], from), [ReadWentBack]);
+        }
     }
 
     #[test]

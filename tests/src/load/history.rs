@@ -75,7 +75,9 @@ pub struct History {
     pub groups: BTreeMap<&'static str, Vec<GroupEvent>>,
     /// The producer epoch of each offset at the end, in the topic without transactions. Consumers do not return
     /// it, so it comes from the segments.
-    pub epochs: BTreeMap<(Partition, i64), i16>,
+    pub producer_epochs: BTreeMap<(Partition, i64), i16>,
+    /// The leader epoch of each offset at the end, also from the segments.
+    pub leader_epochs: BTreeMap<(Partition, i64), i32>,
     /// When a broker responded with OUT_OF_ORDER_SEQUENCE_NUMBER, its id, and the writer, which then raises its epoch.
     pub sequence_errors: Vec<(Instant, i32, &'static str)>,
     /// For each writer that got this error, whether only Kafka returned it.
@@ -87,6 +89,16 @@ pub struct History {
 }
 
 impl History {
+    /// The first offset that consumers get in the leader epoch of `offset`, unless that is the log's first epoch.
+    pub fn epoch_start(&self, partition: Partition, offset: i64) -> Option<i64> {
+        let epoch_of = |offset| self.leader_epochs.get(&(partition, offset));
+        let epoch = epoch_of(offset).filter(|it| Some(*it) != epoch_of(0))?;
+        self.final_reads
+            .iter()
+            .find(|it| it.record.partition == partition && epoch_of(it.offset) == Some(epoch))
+            .map(|it| it.offset)
+    }
+
     /// The outcome of a record's transaction, or else of the record; `None` if it was never sent.
     pub fn outcome(&self, record: Record) -> Option<WriteOutcome> {
         let sent = self.sent.get(&record)?;
@@ -136,7 +148,7 @@ impl History {
             events
                 .filter(|it| matches!(it, GroupEvent::Committed(_)))
                 .count(),
-            self.epochs.values().max().unwrap_or(&0),
+            self.producer_epochs.values().max().unwrap_or(&0),
         )
     }
 }
