@@ -299,6 +299,8 @@ fn start_load(secured: &SecuredCluster) -> Load {
     }
     let options = LoadOptions {
         streams: false,
+        // Kafka has no metadata until the controller has logged in, which takes seconds beside other tests.
+        frequent_metadata: secured.cluster.quorum.is_none() && rolling::rounds().is_none(),
         ..super::all_clients()
     };
     Load::start_with(&secured.cluster, options, LoadPace::Full, &settings)
