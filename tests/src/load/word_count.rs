@@ -130,7 +130,11 @@ fn check(context: &LoadContext) {
 }
 
 /// Reads the counts that have arrived.
-fn read_counts(consumer: &BaseConsumer, counts: &mut BTreeMap<String, i32>, context: &LoadContext) {
+fn read_counts(
+    consumer: &BaseConsumer<reader::LastStatistics>,
+    counts: &mut BTreeMap<String, i32>,
+    context: &LoadContext,
+) {
     while let Some(result) = consumer.poll(Duration::from_millis(1)) {
         match result {
             Ok(message) => {
