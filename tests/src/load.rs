@@ -74,6 +74,7 @@ pub struct LoadOptions {
     pub short_timeouts: bool,
     /// Whether librdkafka refreshes its metadata each second, and so forgets a broker while it restarts. In ZooKeeper
     /// mode Kafka's names no broker at first, after which librdkafka may never connect again (its issue 5301).
+    /// If it does connect, it takes its topics for deleted, and learns of new leaders only by this refresh.
     pub frequent_metadata: bool,
     /// Whether a group of two members reads and commits the records of [`PLAIN`].
     pub consumer_group: bool,

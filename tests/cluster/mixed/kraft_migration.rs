@@ -10,7 +10,7 @@ mod long {
         BrokerKind, Cluster, ClusterOptions, KraftQuorum, KraftQuorumOptions, METADATA_LOG,
         MetadataService, POLL,
     };
-    use chiplog_tests::load::{Load, LoadOptions, LoadPace};
+    use chiplog_tests::load::Load;
     use chiplog_tests::node::Node;
     use chiplog_tests::records;
     use chiplog_tests::state::{SOON, reach_in_steps};
@@ -135,12 +135,8 @@ mod long {
                 metadata: MetadataService::SharedZooKeeper,
                 ..ClusterOptions::default()
             });
-            let clients = LoadOptions {
-                frequent_metadata: true,
-                ..crate::all_clients()
-            };
             MigratedCluster {
-                load: Load::start_with(&cluster, clients, LoadPace::Full, &[]),
+                load: crate::start_load(&cluster),
                 cluster,
             }
         }

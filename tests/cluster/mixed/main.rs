@@ -72,7 +72,7 @@ fn start_load(cluster: &Cluster) -> Load {
 }
 
 fn start_load_at(cluster: &Cluster, pace: LoadPace) -> Load {
-    Load::start_with(cluster, all_clients(), pace, &[])
+    Load::start_with(cluster, all_clients(cluster), pace, &[])
 }
 
 /// Starts the clients with the Java client of Kafka 4.3, which uses transactions of version 2 where it can.
@@ -80,7 +80,7 @@ fn start_load_of_kafka_4(cluster: &Cluster, settings: &[(String, String)]) -> Lo
     let options = LoadOptions {
         copiers: Some(KafkaRelease::V4_3),
         streams: false,
-        ..all_clients()
+        ..all_clients(cluster)
     };
     Load::start_with(cluster, options, LoadPace::Reduced, settings)
 }
@@ -103,11 +103,12 @@ fn assert_transactions_had_version_2(cluster: &Cluster) {
     assert!(epochs.max() > Some(10));
 }
 
-fn all_clients() -> LoadOptions {
+fn all_clients(cluster: &Cluster) -> LoadOptions {
     LoadOptions {
         acks: Acks::All,
         short_timeouts: false,
-        frequent_metadata: false,
+        // Measurements keep the default of the clients.
+        frequent_metadata: cluster.quorum.is_none() && rolling::rounds().is_none(),
         consumer_group: true,
         copiers: Some(KafkaRelease::V3_9),
         streams: std::env::var_os("CHIPLOG_STREAMS").is_some(),

@@ -299,9 +299,7 @@ fn start_load(secured: &SecuredCluster) -> Load {
     }
     let options = LoadOptions {
         streams: false,
-        // Kafka has no metadata until the controller has logged in, which takes seconds beside other tests.
-        frequent_metadata: secured.cluster.quorum.is_none() && rolling::rounds().is_none(),
-        ..super::all_clients()
+        ..super::all_clients(&secured.cluster)
     };
     Load::start_with(&secured.cluster, options, LoadPace::Full, &settings)
 }

@@ -15,7 +15,7 @@ mod long {
             consumer_group: false,
             copiers: None,
             streams: false,
-            ..crate::all_clients()
+            ..crate::all_clients(&cluster)
         };
         let mut load = Load::start_with(&cluster, options, LoadPace::Reduced, &[]);
         load.add_streams_group(&cluster);
