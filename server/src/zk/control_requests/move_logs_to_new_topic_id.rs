@@ -14,6 +14,7 @@ use crate::node::shard_placement::ReplicasToPlaceOnShards;
 use crate::partition::{OpenPartitionArgs, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::zk::live_image::LiveMetadataImage;
 
 impl ControlRequestQueue {
     /// The partitions begin again without a role: the request that names the id assigns them one.
@@ -45,6 +46,7 @@ impl ControlRequestQueue {
                     key,
                     log,
                     high_watermark,
+                    image: self.image.clone(),
                 };
                 shard.send_request(shard.owner(&key), opened).await;
             }
@@ -78,6 +80,8 @@ struct ReopenWithTopicIdShardRequest {
     key: TopicIdPartition,
     log: Log,
     high_watermark: Offset,
+    /// Has the settings of the topic before the shard's own image does.
+    image: Arc<LiveMetadataImage>,
 }
 
 impl ShardRequest for ReopenWithTopicIdShardRequest {
@@ -87,7 +91,7 @@ impl ShardRequest for ReopenWithTopicIdShardRequest {
         let shard = shard.clone();
         ring::spawn(async move {
             let (mut log, topic_id) = (self.log, self.key.topic_id);
-            let (log, written) = ring::offload(move || {
+            let (mut log, written) = ring::offload(move || {
                 let written = log.restore_topic_id(topic_id);
                 (log, written)
             })
@@ -99,7 +103,9 @@ impl ShardRequest for ReopenWithTopicIdShardRequest {
                     "could not write the topic id of a log; retrying at the next start"
                 );
             }
-            let settings = shard.node.topic_settings(&shard.image(), &self.topic);
+            let settings = shard.node.topic_settings(&self.image.newest(), &self.topic);
+            // Changes of settings have not reached the log without its id, and retention applies from now on.
+            log.set_config(Arc::new(settings.log.clone()));
             let opening = OpenPartitionArgs {
                 topic: self.topic,
                 key: self.key,

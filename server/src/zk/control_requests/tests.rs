@@ -3,6 +3,7 @@
 mod deletion_tests;
 mod migration_tests;
 mod stale_tests;
+mod topic_id_tests;
 
 use std::path::Path;
 use std::time::Duration;
