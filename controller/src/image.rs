@@ -98,6 +98,8 @@ pub struct MetadataImage {
     delegation_tokens: Arc<CopyOnWriteSortedMap<String, Arc<DelegationToken>>>,
     preserved: Arc<preserved_records::ScramAndQuotaMetadataRecords>,
     hashed_partitions: Arc<BTreeMap<String, usize>>,
+    /// In ZooKeeper mode, where the settings of a topic do not arrive with it.
+    unread_settings: Arc<CopyOnWriteSortedMap<Uuid, ()>>,
     /// Oldest first. Snapshots do not have them.
     removed_tiered_topics: Arc<std::collections::VecDeque<Uuid>>,
 }
@@ -119,6 +121,21 @@ impl MetadataImage {
     /// The number of partitions to which the keys of an internal topic are mapped, if it was set.
     pub fn hashed_partitions(&self, topic: &str) -> Option<usize> {
         self.hashed_partitions.get(topic).copied()
+    }
+
+    /// Sets whether the settings of a topic still have to be read from ZooKeeper.
+    pub fn set_settings_unread(&mut self, topic: Uuid, is_unread: bool) {
+        let unread = Arc::make_mut(&mut self.unread_settings);
+        if is_unread {
+            unread.insert(topic, ());
+        } else {
+            unread.remove(&topic);
+        }
+    }
+
+    /// Whether the image has this topic and its settings.
+    pub fn knows_settings(&self, topic: Uuid) -> bool {
+        self.topic_by_id(topic).is_some() && !self.unread_settings.contains_key(&topic)
     }
 
     /// Whether the removal of this topic was replayed, at a time when it may have had remote segments.

@@ -132,11 +132,10 @@ impl Shard {
         })
     }
 
-    /// The partitions whose topics are in the image. The settings of the others are not known, so nothing may be
-    /// removed from their logs.
+    /// The partitions whose topics are in the image with their settings. Nothing may be removed from other logs.
     pub fn partitions_of_known_topics(&self) -> Vec<Rc<Partition>> {
         let (image, mut partitions) = (self.image(), self.partitions());
-        partitions.retain(|partition| image.topic_by_id(partition.key.topic_id).is_some());
+        partitions.retain(|partition| image.knows_settings(partition.key.topic_id));
         partitions
     }
 

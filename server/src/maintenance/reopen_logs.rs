@@ -59,7 +59,7 @@ async fn reopen(shard: &Rc<Shard>, key: TopicIdPartition) -> Result<(), LogOpenE
         return Ok(());
     }
     if shard.is_image_pending.get() {
-        return Ok(()); // It would keep the role of the former image.
+        return Ok(()); // It would keep the role and settings of the former image.
     }
     let image = shard.image();
     let Some(topic) = image.topic_by_id(key.topic_id) else {

@@ -57,19 +57,6 @@ impl ShardRequest for PrepareMetadataImageShardRequest {
     type Response = Vec<AssignedDirectory>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<AssignedDirectory>>) {
-        if !shard.node.metadata_mode.roles_come_from_image() {
-            configure_partitions(shard, &self.image, &self.partitions);
-            let refused = tiered_replicas::update(shard, &self.image, &self.partitions);
-            if refused.is_empty() {
-                return done.put(Vec::new());
-            }
-            let shard = shard.clone();
-            return ring::spawn(async move {
-                let _lock = shard.log_creation.lock().await;
-                tiered_replicas::end_roles(&shard, &self.image, refused).await;
-                done.put(Vec::new());
-            });
-        }
         let shard = shard.clone();
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;
@@ -80,6 +67,9 @@ impl ShardRequest for PrepareMetadataImageShardRequest {
             configure_partitions(&shard, &self.image, &self.partitions);
             let refused = tiered_replicas::update(&shard, &self.image, &self.partitions);
             tiered_replicas::end_roles(&shard, &self.image, refused).await;
+            if !shard.node.metadata_mode.roles_come_from_image() {
+                return done.put(Vec::new());
+            }
             // Before new logs, for which a fail-over must not wait.
             let mut assigned = change_roles(&shard, &self.image, &self.partitions).await;
             for (topic, partitions) in self.partitions.iter() {

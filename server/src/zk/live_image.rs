@@ -12,7 +12,7 @@ use std::task::{Poll, Waker};
 use controller::image::MetadataRecordReplayError;
 use controller::zk_broker::epoch_records;
 use controller::{MetadataImage, MetadataRecord};
-use protocol::ids::{BrokerEpoch, BrokerId};
+use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
 /// The newest image, shared by everything that changes it.
 pub struct LiveMetadataImage {
@@ -48,7 +48,7 @@ impl LiveMetadataImage {
     }
 
     /// Applies the records that `decide` returns for the newest image. No other caller changes the image
-    /// in between. After an error the image is unchanged.
+    /// in between. After an error the image is unchanged. The settings of new topics count as unread.
     pub fn change(
         &self,
         decide: impl FnOnce(&MetadataImage) -> Vec<MetadataRecord>,
@@ -63,13 +63,7 @@ impl LiveMetadataImage {
         for record in &records {
             next.apply(record)?;
         }
-        let differences = next.differences(&state.newest);
-        let created = differences.topics.iter().filter_map(|topic| {
-            let after = topic.after?;
-            let is_new = topic.before.is_none_or(|before| before.id != after.id);
-            is_new.then(|| after.name.to_string())
-        });
-        let created: Vec<String> = created.collect();
+        let created = mark_new_topics(&mut next, &state.newest);
         state.new_topics.extend(created);
         state.newest = Arc::new(next);
         if let Some(waker) = state.waiting_for_change.take() {
@@ -81,6 +75,19 @@ impl LiveMetadataImage {
             waker.wake();
         }
         Ok(())
+    }
+
+    /// The settings of these topics were read after the image got the topics.
+    pub fn on_settings_read(&self, topics: &[Uuid]) {
+        if topics.is_empty() {
+            return;
+        }
+        let mut state = self.lock();
+        let mut next = MetadataImage::clone(&state.newest);
+        for topic in topics {
+            next.set_settings_unread(*topic, false);
+        }
+        state.newest = Arc::new(next);
     }
 
     /// See [`MetadataImage::set_hashed_partitions`].
@@ -131,6 +138,25 @@ impl LiveMetadataImage {
     }
 }
 
+/// Marks the settings of the topics that `before` does not have as unread, and returns their names.
+fn mark_new_topics(image: &mut MetadataImage, before: &MetadataImage) -> Vec<String> {
+    let unmarked = image.clone();
+    let mut names = Vec::new();
+    for topic in unmarked.differences(before).topics {
+        if topic.before.map(|it| it.id) == topic.after.map(|it| it.id) {
+            continue;
+        }
+        if let Some(deleted) = topic.before {
+            image.set_settings_unread(deleted.id, false);
+        }
+        if let Some(created) = topic.after {
+            image.set_settings_unread(created.id, true);
+            names.push(created.name.to_string());
+        }
+    }
+    names
+}
+
 /// A broker may be in the controller's request before or after its registration is read.
 fn add_epochs(records: &mut [MetadataRecord], registered: &BTreeMap<BrokerId, BrokerEpoch>) {
     for record in records {
@@ -146,7 +172,6 @@ fn add_epochs(records: &mut [MetadataRecord], registered: &BTreeMap<BrokerId, Br
 #[cfg(test)]
 mod tests {
     use controller::record::{RegisterBrokerRecord, RemoveTopicRecord, TopicRecord};
-    use protocol::ids::Uuid;
 
     use super::*;
 

@@ -181,20 +181,25 @@ impl<'a> ZkMetadataReader<'a> {
             .await
     }
 
-    /// Reads the settings of `entities`, and of the selected ones of the image, whose znodes may be gone.
+    /// Reads the settings of `entities`, and of the selected ones of the image, which may have no znodes.
     async fn read_found_and_known(
         &self,
         mut entities: Vec<ConfigEntity>,
         is_selected: impl Fn(&ConfigEntity) -> bool,
     ) -> ZkResult<()> {
-        let found: HashSet<_> = entities.iter().cloned().collect();
-        let known = entities_with_settings(&self.live.newest()).into_iter();
-        entities.extend(known.filter(|known| is_selected(known) && !found.contains(known)));
+        let mut listed: HashSet<_> = entities.iter().cloned().collect();
+        let image = self.live.newest();
+        let unread = image.topics().filter(|it| !image.knows_settings(it.id));
+        let unread = unread.map(|topic| ConfigEntity::Topic(topic.name.to_string()));
+        let known = entities_with_settings(&image).into_iter().chain(unread);
+        entities.extend(known.filter(|known| is_selected(known) && listed.insert(known.clone())));
         self.read_settings(entities).await
     }
 
     /// Reads the settings of these entities. One without a znode has none.
     pub async fn read_settings(&self, entities: Vec<ConfigEntity>) -> ZkResult<()> {
+        // A topic that arrives during the read may be newer than the settings that are found.
+        let unread = unread_topics(&self.live.newest(), &entities);
         let mut deleted: HashSet<_> = entities.iter().cloned().collect();
         let znodes = entities.into_iter().map(ZnodePath::Config).collect();
         self.read_each(znodes, |znode, stored| {
@@ -223,6 +228,7 @@ impl<'a> ZkMetadataReader<'a> {
                 Ok(setting_records(image, &entity, &none).expect("no settings are valid"))
             });
         }
+        self.live.on_settings_read(&unread);
         Ok(())
     }
 
@@ -266,6 +272,15 @@ impl<'a> ZkMetadataReader<'a> {
         });
         changed.expect("records that were decided on an image apply to it");
     }
+}
+
+/// The topics among `entities` that `image` has without their settings.
+fn unread_topics(image: &MetadataImage, entities: &[ConfigEntity]) -> Vec<Uuid> {
+    let topics = entities.iter().filter_map(|entity| match entity {
+        ConfigEntity::Topic(name) => Some(image.topic(name)?.id),
+        _ => None,
+    });
+    topics.filter(|id| !image.knows_settings(*id)).collect()
 }
 
 fn settings_of_logs(image: &MetadataImage, entity: &ConfigEntity, data: &[u8]) -> EntityConfigs {

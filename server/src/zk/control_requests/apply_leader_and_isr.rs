@@ -23,6 +23,7 @@ use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::partition_lifecycle::MissingLogReason::{self, Missing, NewReplica};
 use crate::shard::{Shard, tiered_replicas};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
+use crate::zk::live_image::LiveMetadataImage;
 
 impl ControlRequestQueue {
     /// Returns an error code for each partition.
@@ -66,7 +67,7 @@ impl ControlRequestQueue {
         }
         let shard_request = |roles| ApplyLeaderAndIsrShardRequest {
             topics: topics.clone(),
-            image: image.clone(),
+            image: self.image.clone(),
             is_kraft_controller: epochs.is_kraft_controller,
             roles,
         };
@@ -130,7 +131,8 @@ impl ControlRequestQueue {
 /// Requests a shard to take roles for its partitions. Returns an error code for each, in order.
 struct ApplyLeaderAndIsrShardRequest {
     topics: Arc<[ReceivedLeaderAndIsrTopic]>,
-    image: Arc<MetadataImage>,
+    /// Settings can change while logs are created, and a change reaches only those that are open.
+    image: Arc<LiveMetadataImage>,
     is_kraft_controller: bool,
     roles: Vec<PartitionIndexInLeaderAndIsr>,
 }
@@ -158,10 +160,11 @@ impl ShardRequest for ApplyLeaderAndIsrShardRequest {
                     is_replica: assigned.state.replicas.contains(&shard.node.broker_id),
                     is_leader: assigned.state.leader == Some(shard.node.broker_id),
                 };
-                if assignment.is_replica && tiered::is_tiered(&self.image, &topic.name) {
+                let image = self.image.newest();
+                if assignment.is_replica && tiered::is_tiered(&image, &topic.name) {
                     let _lock = shard.log_creation.lock().await;
                     tiered_replicas::refuse(&shard, &topic.name, role.key);
-                    tiered_replicas::end_roles(&shard, &self.image, vec![role.key]).await;
+                    tiered_replicas::end_roles(&shard, &image, vec![role.key]).await;
                 }
                 let decision = match self.is_kraft_controller {
                     true => replica(&shard, &role.key).on_kraft_assignment(&assignment),
@@ -222,7 +225,7 @@ impl ApplyLeaderAndIsrShardRequest {
         }
         let (node, key, topic) = (&shard.node, role.key, &self.topics[role.at_topic]);
         let state = &topic.partitions[role.at].state;
-        let settings = node.topic_settings(&self.image, &topic.name);
+        let settings = node.topic_settings(&self.image.newest(), &topic.name);
         let absence = absence(wire_topic_id(key.topic_id));
         let prepared = shard.prepare_log(&topic.name, key, &settings, absence);
         match prepared.await {

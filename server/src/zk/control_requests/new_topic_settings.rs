@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use controller::MetadataImage;
-use controller::zk_broker::{ReceivedLeaderAndIsrTopic, wire_topic_id};
+use controller::zk_broker::ReceivedLeaderAndIsrTopic;
 use controller::zookeeper::ConfigEntity;
 use ring::timer::timeout;
 
@@ -15,19 +15,16 @@ use crate::zk::metadata_reader::ZkMetadataReader;
 const WITHIN: Duration = Duration::from_secs(1);
 
 impl ControlRequestQueue {
-    /// Reads the settings of the topics that `image` does not have, or whose logs get their id. If ZooKeeper does not
-    /// respond soon, they are read later (`zk/reregister_and_reload`).
+    /// Reads the settings that `image` does not have. If ZooKeeper does not respond soon, they are read later
+    /// (`zk/reregister_and_reload`).
     pub(super) async fn read_settings(
         &self,
         image: &MetadataImage,
         topics: &[ReceivedLeaderAndIsrTopic],
     ) {
         let new = topics.iter().filter(|topic| {
-            let known = image.topic(&topic.name);
-            // UpdateMetadata may have brought the topic without its settings, and retention would not wait for them.
-            let own = self.topics.id_of(&topic.name);
-            let gets_id = topic.id.is_some() && own.is_some_and(|it| wire_topic_id(it).is_zero());
-            gets_id || known.is_none_or(|known| topic.id.is_some_and(|id| id != known.id))
+            let id = topic.id.or_else(|| Some(image.topic(&topic.name)?.id));
+            !id.is_some_and(|id| image.knows_settings(id))
         });
         let new = new.map(|topic| ConfigEntity::Topic(topic.name.to_string()));
         let new: Vec<_> = new.collect();
@@ -39,7 +36,8 @@ impl ControlRequestQueue {
         if is_away || timeout(WITHIN, reader.read_settings(new)).await != Ok(Ok(())) {
             tracing::warn!(
                 topics = topics.len(),
-                "ZooKeeper does not answer: new topics have the default settings until it does"
+                "ZooKeeper does not answer: until it does, new topics have the default settings, \
+                 without retention and compaction"
             );
         }
     }

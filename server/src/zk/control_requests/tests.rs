@@ -2,8 +2,8 @@
 
 mod deletion_tests;
 mod migration_tests;
+mod settings_tests;
 mod stale_tests;
-mod topic_id_tests;
 
 use std::path::Path;
 use std::time::Duration;
@@ -181,6 +181,16 @@ impl Broker {
         }
     }
 
+    /// Creates the znode with the settings of `t`.
+    async fn store_setting(&self, key: &str, value: &str) {
+        let created = self.zookeeper.write(vec![ZkWriteOp::Create {
+            znode: ZnodePath::Config(ConfigEntity::Topic("t".into())),
+            data: EntityConfigs(vec![(key.into(), value.into())]).to_bytes(),
+            lifetime: ZnodeCreateMode::Persistent,
+        }]);
+        created.await.unwrap();
+    }
+
     /// Opens a partition of `t` as the start does.
     fn open_unassigned(&self, partition: i32) {
         let node = &self.shard.node;
@@ -299,7 +309,7 @@ fn roles_are_taken_once_for_each_epoch() {
         let older = vec![state(0, OTHER, 2), state(1, ME, 2)];
         assert_eq!(broker.assign(TOPIC, older).await, [11, 11]);
         assert!(broker.observed().is_empty());
-        assert!(Arc::ptr_eq(&image, &broker.shard.image()));
+        assert_eq!(broker.shard.image().topic("t"), image.topic("t"));
 
         let swapped = vec![state(0, OTHER, 4), state(1, ME, 4), state(1, ME, 4)];
         assert_eq!(broker.assign(TOPIC, swapped).await, [0, 0, 11]);
@@ -425,22 +435,6 @@ fn another_broker_leads_a_partition_that_cannot_be_written() {
         check();
         assert_eq!(broker.assign(TOPIC, vec![next]).await, [0]);
         assert_eq!(partition.followed_leader(), Some(BrokerId(OTHER)));
-    });
-}
-
-#[test]
-fn settings_of_a_new_topic_hold_from_the_first_record_on() {
-    with_broker(async |broker, _| {
-        let settings = EntityConfigs(vec![("min.insync.replicas".into(), "2".into())]);
-        let created = broker.zookeeper.write(vec![ZkWriteOp::Create {
-            znode: ZnodePath::Config(ConfigEntity::Topic("t".into())),
-            data: settings.to_bytes(),
-            lifetime: ZnodeCreateMode::Persistent,
-        }]);
-        created.await.unwrap();
-        assert_eq!(broker.assign(TOPIC, vec![state(0, ME, 0)]).await, [0]);
-        let in_sync = broker.partition(0).unwrap().require_in_sync();
-        assert_eq!(in_sync, Err(ErrorCode::NotEnoughReplicas));
     });
 }
 

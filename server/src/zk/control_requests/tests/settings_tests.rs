@@ -1,0 +1,98 @@
+//! Tests when the settings of topics, which are in ZooKeeper only, reach their logs.
+
+use std::pin::pin;
+
+use ring::event::first_of;
+
+use super::*;
+use crate::zk::metadata_reader::ZkMetadataReader;
+
+#[test]
+fn settings_of_a_new_topic_hold_from_the_first_record_on() {
+    with_broker(async |broker, _| {
+        broker.store_setting("min.insync.replicas", "2").await;
+        assert_eq!(broker.assign(TOPIC, vec![state(0, ME, 0)]).await, [0]);
+        let in_sync = broker.partition(0).unwrap().require_in_sync();
+        assert_eq!(in_sync, Err(ErrorCode::NotEnoughReplicas));
+    });
+}
+
+#[test]
+fn settings_are_read_for_a_topic_that_was_published_before_it_is_assigned() {
+    with_broker(async |broker, _| {
+        broker.store_setting("min.insync.replicas", "2").await;
+        broker.publish(ME).await;
+        assert_eq!(broker.assign(TOPIC, vec![state(0, ME, 0)]).await, [0]);
+        let in_sync = broker.partition(0).unwrap().require_in_sync();
+        assert_eq!(in_sync, Err(ErrorCode::NotEnoughReplicas));
+    });
+}
+
+#[test]
+fn settings_that_change_during_an_assignment_reach_its_new_logs() {
+    with_broker(async |broker, _| {
+        let (shard, queue) = (&broker.shard, ControlRequestQueue::of(&broker.shard));
+        broker.publish(ME).await;
+        let other_creation = shard.log_creation.lock().await;
+        let mut assigned = pin!(broker.assign(TOPIC, vec![state(0, ME, 0)]));
+        let has_begun = async {
+            while !queue.image.newest().knows_settings(TOPIC) {
+                ring::yield_now().await;
+            }
+        };
+        first_of(&mut assigned, has_begun).await;
+
+        broker.store_setting("min.insync.replicas", "2").await;
+        let reader = ZkMetadataReader::new(&broker.zookeeper, 1, &queue.image);
+        reader.read_all_settings().await.unwrap();
+        let mut published = pin!(publish(shard));
+        first_of(&mut published, ring::yield_now()).await;
+        drop(other_creation);
+        published.await;
+        assert_eq!(assigned.await, [0]);
+        let in_sync = broker.partition(0).unwrap().require_in_sync();
+        assert_eq!(in_sync, Err(ErrorCode::NotEnoughReplicas));
+    });
+}
+
+#[test]
+fn nothing_is_removed_from_a_log_until_the_settings_of_its_topic_are_read() {
+    for has_znode in [true, false] {
+        with_broker(async |broker, _| {
+            let (shard, queue) = (&broker.shard, ControlRequestQueue::of(&broker.shard));
+            broker.open_unassigned(0);
+            if has_znode {
+                broker.store_setting("retention.ms", "-1").await;
+            }
+            broker.publish(ME).await;
+            assert!(shard.partitions_of_known_topics().is_empty());
+
+            let reader = ZkMetadataReader::new(&broker.zookeeper, 1, &queue.image);
+            reader.read_all_settings().await.unwrap();
+            assert!(shard.partitions_of_known_topics().is_empty());
+            publish(shard).await;
+            let wanted = shard.node.topic_settings(&shard.image(), "t").log;
+            let partition = shard.partitions_of_known_topics().pop().unwrap();
+            assert_eq!(**partition.log().unwrap().config(), wanted);
+        });
+    }
+}
+
+#[test]
+fn a_log_has_the_retention_of_its_topic_as_soon_as_it_has_the_id() {
+    with_broker(async |broker, _| {
+        assert_eq!(broker.assign(Uuid::ZERO, vec![state(0, ME, 0)]).await, [0]);
+        broker.store_setting("retention.ms", "-1").await;
+
+        // The first steps of an assignment. Retention can run before its last one, which publishes the image.
+        let (shard, queue) = (&broker.shard, ControlRequestQueue::of(&broker.shard));
+        let topics = assigned_topics(&broker.request(TOPIC, vec![state(0, ME, 1)]));
+        queue.read_settings(&queue.image.newest(), &topics).await;
+        queue.assign_topic_id(shard, &"t".into(), TOPIC).await;
+
+        let wanted = shard.node.topic_settings(&queue.image.newest(), "t").log;
+        assert_ne!(wanted, shard.node.topic_settings(&shard.image(), "t").log);
+        let partition = broker.partition(0).unwrap();
+        assert_eq!(**partition.log().unwrap().config(), wanted);
+    });
+}
