@@ -132,10 +132,12 @@ impl Shard {
         })
     }
 
-    /// The partitions whose topics are in the image with their settings. Nothing may be removed from other logs.
+    /// The partitions that are in the image with their topics' settings. Nothing may be removed from other logs.
     pub fn partitions_of_known_topics(&self) -> Vec<Rc<Partition>> {
         let (image, mut partitions) = (self.image(), self.partitions());
-        partitions.retain(|partition| image.knows_settings(partition.key.topic_id));
+        partitions.retain(|it| {
+            it.key.state_in(&image).is_some() && image.knows_settings(it.key.topic_id)
+        });
         partitions
     }
 

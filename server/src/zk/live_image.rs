@@ -77,16 +77,11 @@ impl LiveMetadataImage {
         Ok(())
     }
 
-    /// The settings of these topics were read after the image got the topics.
-    pub fn on_settings_read(&self, topics: &[Uuid]) {
-        if topics.is_empty() {
-            return;
-        }
+    /// The settings of a topic were read after the image got the topic.
+    pub fn on_settings_read(&self, topic: Uuid) {
         let mut state = self.lock();
         let mut next = MetadataImage::clone(&state.newest);
-        for topic in topics {
-            next.set_settings_unread(*topic, false);
-        }
+        next.set_settings_unread(topic, false);
         state.newest = Arc::new(next);
     }
 

@@ -18,7 +18,10 @@ use controller::zookeeper::{
 };
 use controller::{MetadataImage, MetadataRecord};
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
-use zookeeper::{VersionedZnode, ZkResult, ZooKeeperClient, ZooKeeperError, read_all};
+use zookeeper::{
+    VersionedZnode, ZkResponseFuture, ZkResult, ZooKeeperClient, ZooKeeperError, read_all,
+    request_all,
+};
 
 use super::live_image::LiveMetadataImage;
 use super::unreadable_settings;
@@ -189,47 +192,74 @@ impl<'a> ZkMetadataReader<'a> {
     ) -> ZkResult<()> {
         let mut listed: HashSet<_> = entities.iter().cloned().collect();
         let image = self.live.newest();
-        let unread = image.topics().filter(|it| !image.knows_settings(it.id));
-        let unread = unread.map(|topic| ConfigEntity::Topic(topic.name.to_string()));
+        let unread = with_unread_settings(&image);
         let known = entities_with_settings(&image).into_iter().chain(unread);
         entities.extend(known.filter(|known| is_selected(known) && listed.insert(known.clone())));
         self.read_settings(entities).await
     }
 
-    /// Reads the settings of these entities. One without a znode has none.
+    /// Reads the settings of the topics that the image has without them.
+    pub async fn read_unread_settings(&self) -> ZkResult<()> {
+        self.read_settings(with_unread_settings(&self.live.newest()))
+            .await
+    }
+
+    /// Reads the settings of these entities. One without a znode has none. If a read is rejected, that is the error
+    /// after all others were read.
     pub async fn read_settings(&self, entities: Vec<ConfigEntity>) -> ZkResult<()> {
         // A topic that arrives during the read may be newer than the settings that are found.
-        let unread = unread_topics(&self.live.newest(), &entities);
-        let mut deleted: HashSet<_> = entities.iter().cloned().collect();
-        let znodes = entities.into_iter().map(ZnodePath::Config).collect();
-        self.read_each(znodes, |znode, stored| {
-            let ZnodePath::Config(entity) = znode else {
-                return;
-            };
-            deleted.remove(entity);
-            self.change(|image| {
-                let settings = match entity {
-                    ConfigEntity::Topic(_) | ConfigEntity::Broker(_) => {
-                        settings_of_logs(image, entity, &stored.data)
-                    }
-                    _ => read::<EntityConfigs>(znode, &stored.data)?,
-                };
-                let records = setting_records(image, entity, &settings);
-                records.map_err(|problem| InvalidZnodeError {
-                    znode: znode.clone(),
-                    problem,
-                })
-            });
-        })
-        .await?;
-        for entity in deleted {
-            let none = EntityConfigs::default();
-            self.change(|image| {
-                Ok(setting_records(image, &entity, &none).expect("no settings are valid"))
-            });
+        let before = self.live.newest();
+        if entities
+            .iter()
+            .any(|it| unread_topic(&before, it).is_some())
+        {
+            // The controller can name a topic before this server has it, and no notification follows.
+            let parent = ZnodePath::ConfigEntities(ConfigEntityParentZnode::Topics);
+            self.zookeeper.sync(&parent).await?;
         }
-        self.live.on_settings_read(&unread);
-        Ok(())
+        let znodes = entities.into_iter().map(ZnodePath::Config).collect();
+        let send = |znode: &ZnodePath| with_rejection_as_response(self.zookeeper.read(znode));
+        let mut rejected = None;
+        request_all(
+            self.requests_max,
+            znodes,
+            send,
+            |znode, found| match found {
+                Ok(stored) => self.take_settings(&before, &znode, stored),
+                Err(error) => rejected = rejected.take().or(Some(error)),
+            },
+        )
+        .await?;
+        rejected.map_or(Ok(()), Err)
+    }
+
+    /// `before` is the image from before the read.
+    fn take_settings(
+        &self,
+        before: &MetadataImage,
+        znode: &ZnodePath,
+        stored: Option<VersionedZnode>,
+    ) {
+        let ZnodePath::Config(entity) = znode else {
+            return;
+        };
+        self.change(|image| {
+            let settings = match (stored, entity) {
+                (None, _) => EntityConfigs::default(),
+                (Some(stored), ConfigEntity::Topic(_) | ConfigEntity::Broker(_)) => {
+                    settings_of_logs(image, entity, &stored.data)
+                }
+                (Some(stored), _) => read::<EntityConfigs>(znode, &stored.data)?,
+            };
+            let records = setting_records(image, entity, &settings);
+            records.map_err(|problem| InvalidZnodeError {
+                znode: znode.clone(),
+                problem,
+            })
+        });
+        if let Some(topic) = unread_topic(before, entity) {
+            self.live.on_settings_read(topic);
+        }
     }
 
     /// Removes topics that were deleted while the controller did not know this broker. `before` is an
@@ -274,13 +304,30 @@ impl<'a> ZkMetadataReader<'a> {
     }
 }
 
-/// The topics among `entities` that `image` has without their settings.
-fn unread_topics(image: &MetadataImage, entities: &[ConfigEntity]) -> Vec<Uuid> {
-    let topics = entities.iter().filter_map(|entity| match entity {
-        ConfigEntity::Topic(name) => Some(image.topic(name)?.id),
-        _ => None,
-    });
-    topics.filter(|id| !image.knows_settings(*id)).collect()
+fn with_unread_settings(image: &MetadataImage) -> Vec<ConfigEntity> {
+    let unread = image.topics().filter(|it| !image.knows_settings(it.id));
+    let unread = unread.map(|topic| ConfigEntity::Topic(topic.name.to_string()));
+    unread.collect()
+}
+
+/// The id of `entity`, if it is a topic that `image` has without its settings.
+fn unread_topic(image: &MetadataImage, entity: &ConfigEntity) -> Option<Uuid> {
+    let ConfigEntity::Topic(name) = entity else {
+        return None;
+    };
+    let id = image.topic(name)?.id;
+    (!image.knows_settings(id)).then_some(id)
+}
+
+fn with_rejection_as_response<T: 'static>(
+    sent: ZkResponseFuture<T>,
+) -> ZkResponseFuture<ZkResult<T>> {
+    Box::pin(async move {
+        match sent.await {
+            Err(error) if error.rejected().is_none() => Err(error),
+            response => Ok(response),
+        }
+    })
 }
 
 fn settings_of_logs(image: &MetadataImage, entity: &ConfigEntity, data: &[u8]) -> EntityConfigs {

@@ -17,7 +17,7 @@ use controller::zookeeper::{
 };
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use zookeeper::session::ZkSession;
-use zookeeper::{NotificationCursor, NotificationList};
+use zookeeper::{NotificationCursor, NotificationList, ZkRejectionReason};
 use zookeeper::{ZkResult, ZkSessionId, ZnodeChangeFuture, ZooKeeperClient};
 
 use super::change_count::{count_forever, follow_producer_ids};
@@ -31,6 +31,7 @@ use super::notifications::{delete_old, read_since};
 use super::registration::{BrokerRegistrationError, register, replace};
 use super::{PAUSE_AFTER_ERROR, ZkModeBrokerComponents, offline_replicas, peer_registrations};
 use crate::clock;
+use crate::logging::repeated;
 use crate::metadata::publish::publish;
 use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::shard::Shard;
@@ -91,6 +92,9 @@ pub async fn watch_cluster(shard: Rc<Shard>, joined: OwnZkSessionAndRegistration
         // Its end is an error: the connection was lost, or there is a new session.
         if let Err(error) = watcher.follow(&shard, registered_in, &before).await {
             tracing::debug!(%error, "reading the cluster's metadata again");
+            if let Some(why @ ZkRejectionReason::Forbidden(_)) = error.rejected() {
+                watcher.go_on_without_znode(&shard, why).await;
+            }
             ring::timer::sleep(PAUSE_AFTER_ERROR).await;
         }
         before = watcher.live.newest();
@@ -190,6 +194,16 @@ impl ZkReregisterAndReloadTask {
             }
         }
         Ok(())
+    }
+
+    /// A znode can stay forbidden for long, and retention in new topics must not wait for it.
+    async fn go_on_without_znode(&self, shard: &Rc<Shard>, why: &ZkRejectionReason) {
+        if let Some(more) = repeated::due(why.to_string()) {
+            tracing::error!(error = %why, "could not read all settings from ZooKeeper; retrying{more}");
+        }
+        // What fails is read again with the next attempt.
+        let _ = self.reader().read_unread_settings().await;
+        publish(shard).await;
     }
 
     /// Takes the registrations of all brokers. Returns a future that ends when brokers come or go.

@@ -29,6 +29,9 @@ struct InMemoryZnodes {
 #[derive(Default)]
 struct InMemoryZooKeeperState {
     znodes: InMemoryZnodes,
+    /// What `read` finds until the next `sync`.
+    behind: Option<InMemoryZnodes>,
+    forbidden: Vec<ZnodePath>,
     session: i64,
     /// Futures that wait for a change of any znode.
     watching: Vec<Waker>,
@@ -60,6 +63,17 @@ impl InMemoryZooKeeper {
     /// Carries out the next write, and loses its response.
     pub fn lose_next_response(&self) {
         self.lock().loses_next_response = true;
+    }
+
+    /// Hides later writes from `read` until the next `sync`.
+    pub fn fall_behind(&self) {
+        let mut tree = self.lock();
+        tree.behind = Some(tree.znodes.clone());
+    }
+
+    /// Rejects each `read` of this znode.
+    pub fn forbid(&self, znode: ZnodePath) {
+        self.lock().forbidden.push(znode);
     }
 
     /// The largest number of steps in a write.
@@ -236,13 +250,19 @@ impl ZooKeeperClient for InMemoryZooKeeper {
         Duration::ZERO
     }
 
+    fn sync(&self, _: &ZnodePath) -> ZkResponseFuture<()> {
+        self.lock().behind = None;
+        ready(Ok(()))
+    }
+
     fn read(&self, znode: &ZnodePath) -> ZkResponseFuture<Option<VersionedZnode>> {
-        ready(Ok(self
-            .lock()
-            .znodes
-            .by_path
-            .get(&znode.to_string())
-            .cloned()))
+        let tree = self.lock();
+        if tree.forbidden.contains(znode) {
+            let why = ZkRejectionReason::Forbidden(znode.to_string());
+            return ready(Err(ZooKeeperError::Rejected { step: 0, why }));
+        }
+        let znodes = tree.behind.as_ref().unwrap_or(&tree.znodes);
+        ready(Ok(znodes.by_path.get(&znode.to_string()).cloned()))
     }
 
     fn watch(

@@ -212,6 +212,9 @@ pub trait ZooKeeperClient: Send + Sync {
         false
     }
 
+    /// Waits until reads show what others have written so far: the connected server may be behind its leader.
+    fn sync(&self, znode: &ZnodePath) -> ZkResponseFuture<()>;
+
     /// Reads a znode; `None` if it does not exist.
     fn read(&self, znode: &ZnodePath) -> ZkResponseFuture<Option<VersionedZnode>>;
 

@@ -79,6 +79,13 @@ impl ZooKeeperClient for ZkRequestSender {
         Duration::ZERO
     }
 
+    fn sync(&self, znode: &ZnodePath) -> ZkResponseFuture<()> {
+        sent(self.send_request(
+            znode,
+            |client, path| async move { client.sync(&path).await },
+        ))
+    }
+
     fn read(&self, znode: &ZnodePath) -> ZkResponseFuture<Option<VersionedZnode>> {
         self.send_request(znode, |client, path| {
             let response = client.get_data(&path);

@@ -413,6 +413,10 @@ impl ZooKeeperClient for ZkSession {
         self.settings.migration.is_some()
     }
 
+    fn sync(&self, znode: &ZnodePath) -> ZkResponseFuture<()> {
+        self.send_request(znode, ZkRequestSender::sync)
+    }
+
     fn read(&self, znode: &ZnodePath) -> ZkResponseFuture<Option<VersionedZnode>> {
         self.send_request(znode, ZkRequestSender::read)
     }

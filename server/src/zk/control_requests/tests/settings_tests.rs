@@ -7,6 +7,11 @@ use ring::event::first_of;
 use super::*;
 use crate::zk::metadata_reader::ZkMetadataReader;
 
+fn reader(broker: &Broker) -> ZkMetadataReader<'_> {
+    let queue = ControlRequestQueue::of(&broker.shard);
+    ZkMetadataReader::new(&broker.zookeeper, 1, &queue.image)
+}
+
 #[test]
 fn settings_of_a_new_topic_hold_from_the_first_record_on() {
     with_broker(async |broker, _| {
@@ -43,8 +48,7 @@ fn settings_that_change_during_an_assignment_reach_its_new_logs() {
         first_of(&mut assigned, has_begun).await;
 
         broker.store_setting("min.insync.replicas", "2").await;
-        let reader = ZkMetadataReader::new(&broker.zookeeper, 1, &queue.image);
-        reader.read_all_settings().await.unwrap();
+        reader(&broker).read_all_settings().await.unwrap();
         let mut published = pin!(publish(shard));
         first_of(&mut published, ring::yield_now()).await;
         drop(other_creation);
@@ -56,24 +60,59 @@ fn settings_that_change_during_an_assignment_reach_its_new_logs() {
 }
 
 #[test]
+fn settings_of_a_new_topic_are_found_at_a_server_that_is_behind() {
+    with_broker(async |broker, _| {
+        broker.zookeeper.fall_behind();
+        broker.store_setting("retention.ms", "-1").await;
+        assert_eq!(broker.assign(TOPIC, vec![state(0, ME, 0)]).await, [0]);
+        assert!(broker.shard.partitions_of_known_topics().is_empty());
+        let reader = reader(&broker);
+        reader.read_unread_settings().await.unwrap();
+        assert_eq!(
+            reader.live.newest().topic_overrides("t")["retention.ms"],
+            "-1"
+        );
+    });
+}
+
+#[test]
+fn a_forbidden_znode_leaves_only_its_own_settings_unread() {
+    let entities = ["other", "t"].map(|name| ConfigEntity::Topic(name.into()));
+    for (forbidden, is_read) in entities.iter().zip([true, false]) {
+        with_broker(async |broker, _| {
+            broker
+                .zookeeper
+                .forbid(ZnodePath::Config(forbidden.clone()));
+            broker.publish(ME).await;
+            let reader = reader(&broker);
+            let error = reader.read_settings(entities.to_vec()).await.unwrap_err();
+            assert!(error.rejected().is_some());
+            assert_eq!(reader.live.newest().knows_settings(TOPIC), is_read);
+        });
+    }
+}
+
+#[test]
 fn nothing_is_removed_from_a_log_until_the_settings_of_its_topic_are_read() {
     for has_znode in [true, false] {
         with_broker(async |broker, _| {
-            let (shard, queue) = (&broker.shard, ControlRequestQueue::of(&broker.shard));
+            let shard = &broker.shard;
             broker.open_unassigned(0);
+            // The image does not get this one, so no settings reach it.
+            broker.open_unassigned(1);
             if has_znode {
                 broker.store_setting("retention.ms", "-1").await;
             }
             broker.publish(ME).await;
             assert!(shard.partitions_of_known_topics().is_empty());
 
-            let reader = ZkMetadataReader::new(&broker.zookeeper, 1, &queue.image);
-            reader.read_all_settings().await.unwrap();
+            reader(&broker).read_all_settings().await.unwrap();
             assert!(shard.partitions_of_known_topics().is_empty());
             publish(shard).await;
             let wanted = shard.node.topic_settings(&shard.image(), "t").log;
-            let partition = shard.partitions_of_known_topics().pop().unwrap();
-            assert_eq!(**partition.log().unwrap().config(), wanted);
+            let known = shard.partitions_of_known_topics();
+            assert_eq!(known.len(), 1);
+            assert_eq!(**known[0].log().unwrap().config(), wanted);
         });
     }
 }
