@@ -70,7 +70,7 @@ def topics(admin, brokers):
     described = result(admin.describe_topics(TopicCollection([TOPIC])))
     assert [p.id for p in described.partitions] == [0, 1, 2], described.partitions
     assert all(p.leader.id == p.isr[0].id and len(p.isr) == brokers for p in described.partitions)
-    assert TOPIC in admin.list_topics(timeout=DEADLINE_SECONDS).topics
+    reach("the topic", lambda: TOPIC in admin.list_topics(timeout=DEADLINE_SECONDS).topics)
 
 
 def configs(admin):
@@ -91,11 +91,11 @@ def configs(admin):
     assert source(described()["retention.ms"]) == ConfigSource.DYNAMIC_TOPIC_CONFIG
     assert source(described()["segment.bytes"]) == ConfigSource.DEFAULT_CONFIG
     result(altered("cleanup.policy", "compact", AlterConfigOpType.APPEND))
-    assert described()["cleanup.policy"].value == "delete,compact"
+    reach("both policies", lambda: described()["cleanup.policy"].value == "delete,compact")
     result(altered("cleanup.policy", "compact", AlterConfigOpType.SUBTRACT))
     result(altered("retention.ms", None, AlterConfigOpType.DELETE))
-    assert described()["cleanup.policy"].value == "delete"
-    assert described()["retention.ms"].value == "604800000"
+    reach("one policy", lambda: described()["cleanup.policy"].value == "delete")
+    reach("the default retention", lambda: described()["retention.ms"].value == "604800000")
     fails(KafkaError.INVALID_CONFIG, altered("segment.bytes", "few", AlterConfigOpType.SET))
     result(altered("retention.ms", "-1", AlterConfigOpType.SET))
     node = describe_cluster(admin).controller.id

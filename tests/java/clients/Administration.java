@@ -3,7 +3,10 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Properties;
 import java.util.Set;
+import java.util.concurrent.Callable;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicReference;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AdminClientConfig;
 import org.apache.kafka.clients.admin.Config;
@@ -15,6 +18,7 @@ import org.apache.kafka.clients.admin.NewPartitions;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.clients.admin.TopicDescription;
+import org.apache.kafka.common.TopicCollection;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.TopicPartitionInfo;
 import org.apache.kafka.common.Uuid;
@@ -83,8 +87,8 @@ public final class Administration {
             Check.equal(partition.leader(), partition.replicas().get(0), "the first replica");
             Check.equal(Set.copyOf(partition.replicas()), Set.copyOf(partition.isr()), "in-sync replicas");
         }
-        var byId = admin.describeTopics(org.apache.kafka.common.TopicCollection.ofTopicIds(List.of(id)));
-        Check.equal("ships", Check.await(byId.allTopicIds()).get(id).name(), "name of the topic id");
+        var byId = onceKnown(() -> admin.describeTopics(TopicCollection.ofTopicIds(List.of(id))).allTopicIds());
+        Check.equal("ships", byId.get(id).name(), "name of the topic id");
 
         Check.await(admin.createPartitions(Map.of("ships", NewPartitions.increaseTo(5))).all());
         Check.reaches(5, () -> described(admin, "ships").partitions().size(), "partitions after createPartitions");
@@ -105,18 +109,18 @@ public final class Administration {
         Check.fails(InvalidPartitionsException.class, fewer.all());
         var missing = admin.createPartitions(Map.of("missing", NewPartitions.increaseTo(2)));
         Check.fails(UnknownTopicOrPartitionException.class, missing.all());
-        var unknownId = admin.describeTopics(
-            org.apache.kafka.common.TopicCollection.ofTopicIds(List.of(Uuid.randomUuid())));
+        var unknownId = admin.describeTopics(TopicCollection.ofTopicIds(List.of(Uuid.randomUuid())));
         Check.fails(UnknownTopicIdException.class, unknownId.allTopicIds());
 
         NewTopic tried = new NewTopic("tried", 1, (short) 1);
         Check.await(admin.createTopics(List.of(tried), new CreateTopicsOptions().validateOnly(true)).all());
-        Check.equal(Set.of("ships", "harbours"), Check.await(admin.listTopics().names()), "topics");
+        Check.fails(UnknownTopicOrPartitionException.class, admin.deleteTopics(List.of("tried")).all());
+        Check.reaches(Set.of("ships", "harbours"), () -> Check.await(admin.listTopics().names()), "topics");
     }
 
     private static void configs(Admin admin) throws Exception {
         ConfigResource topic = new ConfigResource(ConfigResource.Type.TOPIC, "ships");
-        Config config = Check.await(admin.describeConfigs(List.of(topic)).all()).get(topic);
+        Config config = onceKnown(() -> admin.describeConfigs(List.of(topic)).all()).get(topic);
         ConfigEntry retention = config.get("retention.ms");
         Check.equal("1000000", retention.value(), "retention.ms");
         Check.equal(ConfigSource.DYNAMIC_TOPIC_CONFIG, retention.source(), "source of retention.ms");
@@ -135,12 +139,12 @@ public final class Administration {
     private static void deletion(Admin admin) throws Exception {
         Uuid id = described(admin, "harbours").topicId();
         Check.await(admin.deleteTopics(List.of("ships")).all());
-        Check.await(admin.deleteTopics(org.apache.kafka.common.TopicCollection.ofTopicIds(List.of(id))).all());
+        Check.await(admin.deleteTopics(TopicCollection.ofTopicIds(List.of(id))).all());
         Check.reaches(Set.of(), () -> Check.await(admin.listTopics().names()), "topics after deletion");
         Check.fails(UnknownTopicOrPartitionException.class, admin.deleteTopics(List.of("ships")).all());
         Check.await(create(admin, new NewTopic("harbours", 1, (short) 1)));
         Check.reaches(Set.of("harbours"), () -> Check.await(admin.listTopics().names()), "topics");
-        Check.holds(!id.equals(described(admin, "harbours").topicId()), "a topic that is created again has a new id");
+        Check.reaches(false, () -> id.equals(described(admin, "harbours").topicId()), "the new topic has the old id");
     }
 
     private static Future<Void> create(Admin admin, NewTopic topic) {
@@ -148,6 +152,24 @@ public final class Administration {
     }
 
     private static TopicDescription described(Admin admin, String topic) throws Exception {
-        return Check.await(admin.describeTopics(List.of(topic)).allTopicNames()).get(topic);
+        return onceKnown(() -> admin.describeTopics(List.of(topic)).allTopicNames()).get(topic);
+    }
+
+    /** The first response that knows the topic: each request goes to any broker, and one may be behind another. */
+    private static <T> T onceKnown(Callable<Future<T>> request) throws Exception {
+        AtomicReference<T> response = new AtomicReference<>();
+        Check.reaches(true, () -> {
+            try {
+                response.set(Check.await(request.call()));
+                return true;
+            } catch (ExecutionException failed) {
+                Throwable cause = failed.getCause();
+                if (cause instanceof UnknownTopicOrPartitionException || cause instanceof UnknownTopicIdException) {
+                    return false;
+                }
+                throw failed;
+            }
+        }, "the topic is known");
+        return response.get();
     }
 }
