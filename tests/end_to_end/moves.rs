@@ -101,11 +101,10 @@ fn replicas(node: &Node, topic: &str) -> Vec<Replica> {
 
 /// Returns the current directory of a log and the one that it is moved to.
 fn places(node: &Node, topic: &str) -> (String, Option<String>) {
+    let replicas = replicas(node, topic);
     let of = |is_future| {
-        let mut of = replicas(node, topic)
-            .into_iter()
-            .filter(move |replica| replica.is_future == is_future);
-        of.next().map(|replica| replica.directory)
+        let found = replicas.iter().find(|it| it.is_future == is_future);
+        found.map(|replica| replica.directory.clone())
     };
     (of(false).expect("a log"), of(true))
 }

@@ -128,8 +128,9 @@ fn kafka_opens_moved_logs() {
     assert_eq!(places(&node, "swapped"), (to.to_owned(), None));
     assert_in_order(&node, "swapped", 1_000);
     let second = Sender::to(&node, &[("enable.idempotence", "true")]);
-    (1_000..2_000).for_each(|number| send(&second, "swapped", number));
-    assert_all_delivered(&second.finish(), 1_000);
+    // Each broker may copy 1 MiB before a throttle applies, and that must not complete the move.
+    (1_000..8_000).for_each(|number| send(&second, "swapped", number));
+    assert_all_delivered(&second.finish(), 7_000);
     assert_eq!(alter(&node, &from, "swapped"), 0);
     wait_until_in(&node, &from, "swapped");
     throttle(&node, Some(1));
@@ -140,10 +141,11 @@ fn kafka_opens_moved_logs() {
     );
     node.stop();
     node.start_again_as(Target::Chiplog);
+    assert_in_order(&node, "swapped", 8_000);
     assert_eq!(places(&node, "swapped"), (from, Some(to.to_owned())));
     throttle(&node, None);
     wait_until_in(&node, to, "swapped");
-    assert_in_order(&node, "swapped", 2_000);
+    assert_in_order(&node, "swapped", 8_000);
 }
 
 /// Checks that the last change of the partition in the metadata assigns its replica to a directory.
