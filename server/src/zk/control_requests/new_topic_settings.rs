@@ -36,7 +36,7 @@ impl ControlRequestQueue {
         if is_away || timeout(WITHIN, reader.read_settings(new)).await != Ok(Ok(())) {
             tracing::warn!(
                 topics = topics.len(),
-                "ZooKeeper does not answer: until it does, new topics have the default settings, \
+                "ZooKeeper does not answer: new topics have the default settings until it does, \
                  without retention and compaction"
             );
         }

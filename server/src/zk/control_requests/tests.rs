@@ -38,6 +38,7 @@ use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::services::PerShardServiceRegistry;
 use crate::shard::{METADATA_SHARD, ShardId, unwritable_partitions};
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
+use crate::zk::metadata_reader::ZkMetadataReader;
 use crate::zk::metadata_store::ZkMetadataStore;
 
 const ME: i32 = 0;
@@ -287,6 +288,11 @@ impl Broker {
     }
 }
 
+fn reader(broker: &Broker) -> ZkMetadataReader<'_> {
+    let queue = ControlRequestQueue::of(&broker.shard);
+    ZkMetadataReader::new(&broker.zookeeper, 1, &queue.image)
+}
+
 fn verifier(live: Arc<LiveMetadataImage>) -> Arc<WrongOrStaleZkDetector> {
     let seen = controller::zk_broker::LastSeenZkClusterAndCounter {
         cluster_id: "cluster".into(),
@@ -302,6 +308,8 @@ fn roles_are_taken_once_for_each_epoch() {
         let both = || vec![state(0, ME, 3), state(1, OTHER, 3)];
         assert_eq!(broker.assign(TOPIC, both()).await, [0, 0]);
         assert_eq!(broker.observed(), ["leads t-0", "follows t-1"]);
+        reader(&broker).read_unread_settings().await.unwrap();
+        publish(&broker.shard).await;
         let image = broker.shard.image();
         assert_eq!(image.topic("t").unwrap().partitions.len(), 2);
 
@@ -309,7 +317,7 @@ fn roles_are_taken_once_for_each_epoch() {
         let older = vec![state(0, OTHER, 2), state(1, ME, 2)];
         assert_eq!(broker.assign(TOPIC, older).await, [11, 11]);
         assert!(broker.observed().is_empty());
-        assert_eq!(broker.shard.image().topic("t"), image.topic("t"));
+        assert!(Arc::ptr_eq(&image, &broker.shard.image()));
 
         let swapped = vec![state(0, OTHER, 4), state(1, ME, 4), state(1, ME, 4)];
         assert_eq!(broker.assign(TOPIC, swapped).await, [0, 0, 11]);

@@ -5,12 +5,6 @@ use std::pin::pin;
 use ring::event::first_of;
 
 use super::*;
-use crate::zk::metadata_reader::ZkMetadataReader;
-
-fn reader(broker: &Broker) -> ZkMetadataReader<'_> {
-    let queue = ControlRequestQueue::of(&broker.shard);
-    ZkMetadataReader::new(&broker.zookeeper, 1, &queue.image)
-}
 
 #[test]
 fn settings_of_a_new_topic_hold_from_the_first_record_on() {
