@@ -1,4 +1,4 @@
-//! Links the program so that a node keeps little of it in memory: with packed relocations where the C library can
+//! Links the program so that a node touches few of its pages: with packed relocations where the C library can
 //! read them, and with the code of a release in the order of the scripts in link/.
 
 use std::env;
@@ -27,7 +27,7 @@ fn main() {
     if has_default_linker && env::var("PROFILE").is_ok_and(|name| name == "release") {
         let package = env::var("CARGO_MANIFEST_DIR").expect("Cargo sets it");
         // The first script that names a function places it.
-        for script in ["link/start.ld", "link/on_demand.ld"] {
+        for script in ["link/requests.ld", "link/start.ld", "link/on_demand.ld"] {
             println!("cargo::rerun-if-changed={script}");
             println!("cargo::rustc-link-arg-bins=-T{package}/{script}");
         }

@@ -1,192 +1,39 @@
-//! `cargo xtask link-order`: writes tools/link/start.ld from the functions that a node runs until it is idle.
+//! `cargo xtask link-order`: writes start.ld and requests.ld in tools/link, which group functions that run together.
 //!
 //! Linux maps 64 KiB around each page of code that runs, so scattered functions make most of the program resident.
-//! The script names prefixes of symbols without their hashes. If it is outdated, a node only takes more memory.
+//! They also make each request touch more pages. If a script is outdated, a node only takes more memory or CPU time.
 
-use std::collections::{BTreeMap, HashSet};
+mod requests;
+mod script;
+mod start;
+
 use std::fs;
-use std::net::{Ipv4Addr, TcpListener};
-use std::path::Path;
-use std::process::{Command, Stdio};
 
-use crate::step::{XtaskError, cargo, require, succeed, target_directory, workspace_root};
+use crate::step::{XtaskError, cargo, require, target_directory, workspace_root};
 
-/// A prefix may select this much code that did not run, and as much again as did.
-const UNUSED_BYTES_MAX: u64 = 8 << 10;
-
-struct Function<'a> {
-    /// Without its hash.
-    section: &'a str,
-    bytes: u64,
-    has_run: bool,
-}
-
-/// Builds the release, profiles a standalone node and a node of a quorum, and replaces the script.
+/// Builds the release, profiles it, and replaces the scripts.
 pub fn run() -> Result<(), XtaskError> {
-    let missing = "Valgrind is not installed: install the Debian package valgrind";
-    require(&["valgrind", "--version"], missing)?;
+    for (program, package) in [("valgrind", "valgrind"), ("perf", "linux-perf")] {
+        let missing = format!("{program} is not installed: install the Debian package {package}");
+        require(&[program, "--version"], &missing)?;
+    }
     let map = target_directory().join("release/chiplog.map");
     let with_map = format!("-Clink-arg=-Wl,-Map={}", map.display());
     let build = ["rustc", "--release", "--package=chiplog", "--bin=chiplog"];
     cargo(&[&build[..], &["--", &with_map]].concat())?;
-    let profiles = profile(false)? + &profile(true)?;
-    let symbols = profiles.lines().filter_map(|it| it.strip_prefix("fn="));
     let map = fs::read_to_string(&map).map_err(XtaskError::at(&map))?;
-    let path = workspace_root().join("tools/link/start.ld");
-    fs::write(&path, script(&map, &symbols.collect())).map_err(XtaskError::at(&path))
-}
-
-/// Returns Callgrind's output for a node that has started and has answered a client.
-fn profile(has_quorum: bool) -> Result<String, XtaskError> {
-    let program = target_directory().join("release/chiplog");
-    let directory = target_directory().join("link-order");
-    let _ = fs::remove_dir_all(&directory);
-    let address = configure(&directory, has_quorum).map_err(XtaskError::at(&directory))?;
-    let tool = |line: &str| {
-        let status = Command::new(&program)
-            .args(line.split(' '))
-            .current_dir(&directory)
-            .status();
-        match status.map_err(XtaskError::at(&program))?.success() {
-            true => Ok(()),
-            false => Err(XtaskError::new(format!("chiplog {line} failed"))),
+    for (script, symbols) in [
+        (script::START, start::symbols()?),
+        (script::REQUESTS, requests::symbols()?),
+    ] {
+        let path = workspace_root().join(format!("tools/link/{}.ld", script.name));
+        if !symbols.iter().any(|it| map.contains(it)) {
+            return Err(XtaskError::new(format!(
+                "the profile for {} has no function of chiplog",
+                path.display()
+            )));
         }
-    };
-    if has_quorum {
-        tool("storage format --config node.properties --cluster-id MkU3OEVBNTcwNTJENDM2Qg")?;
+        fs::write(&path, script.text(&map, &symbols)).map_err(XtaskError::at(&path))?;
     }
-    let mut node = Command::new("valgrind")
-        .args([
-            "--tool=callgrind",
-            "--demangle=no",
-            "--compress-strings=no",
-            "--callgrind-out-file=profile",
-        ])
-        .arg(&program)
-        .args(["serve", "--config", "node.properties"])
-        // Under Valgrind a thread that waits in io_uring stops all others.
-        .args(["--override", "chiplog.io=epoll"])
-        .current_dir(&directory)
-        .stdout(Stdio::null())
-        .spawn()
-        .map_err(XtaskError::at(&program))?;
-    let dumped = tool(&format!(
-        "health in-sync --bootstrap-server {address} --broker 1 --wait 60"
-    ))
-    .and_then(|()| {
-        tool(&format!(
-            "topics --bootstrap-server {address} --create --topic t"
-        ))
-    })
-    .and_then(|()| {
-        succeed(Command::new("callgrind_control").args(["--dump", &node.id().to_string()]))
-    });
-    node.kill()
-        .and_then(|()| node.wait())
-        .map_err(XtaskError::at(&program))?;
-    dumped?;
-    let output = directory.join("profile.1");
-    fs::read_to_string(&output).map_err(XtaskError::at(&output))
-}
-
-/// Creates `directory` with a node's properties, and returns its address.
-fn configure(directory: &Path, has_quorum: bool) -> std::io::Result<String> {
-    let sockets = [(); 3].map(|()| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)));
-    let [client, http, voter] = sockets.map(|it| it?.local_addr());
-    let (client, http, voter) = (client?, http?, voter?);
-    let mut text = format!(
-        "log.dirs=data\nnode.id=1\nchiplog.http.listener={http}\nlisteners=PLAINTEXT://{client}"
-    );
-    if has_quorum {
-        text += &format!(
-            ",CONTROLLER://{voter}\ncontroller.listener.names=CONTROLLER\n\
-             process.roles=broker,controller\ncontroller.quorum.voters=1@{voter}"
-        );
-    }
-    fs::create_dir_all(directory)?;
-    fs::write(directory.join("node.properties"), text)?;
-    Ok(client.to_string())
-}
-
-fn script(map: &str, run: &HashSet<&str>) -> String {
-    let mut crates: BTreeMap<&str, Vec<Function>> = BTreeMap::new();
-    for (name, function) in map.lines().filter_map(|line| function(line, run)) {
-        crates.entry(name).or_default().push(function);
-    }
-    let mut text = "/* @generated by `cargo xtask link-order`: the code that a node runs until it is idle. */\n\
-                    SECTIONS { .text.start : {\n"
-        .to_owned();
-    for (name, mut functions) in crates {
-        functions.sort_unstable_by_key(|it| it.section);
-        let prefixes = prefixes(&functions, ".text".len());
-        if !prefixes.is_empty() {
-            let members = if name.starts_with("lib") {
-                "rlib:*"
-            } else {
-                "o"
-            };
-            let any_hash = "?".repeat(16);
-            text += &format!(
-                "*/{name}-{any_hash}*.{members}(\n  {}*\n)\n",
-                prefixes.join("*\n  ")
-            );
-        }
-    }
-    text + "} } INSERT BEFORE .text;\n"
-}
-
-/// Reads a line of LLD's map: two addresses, a size, an alignment and `FILE:(SECTION)`.
-fn function<'a>(line: &'a str, run: &HashSet<&str>) -> Option<(&'a str, Function<'a>)> {
-    let (file, section) = line.strip_suffix(')')?.rsplit_once(":(")?;
-    let symbol = section
-        .strip_prefix(".text.")?
-        .trim_start_matches("unlikely.");
-    let function = Function {
-        section: section.rsplit_once("17h").map_or(section, |it| it.0),
-        bytes: u64::from_str_radix(line.split_whitespace().nth(2)?, 16).ok()?,
-        has_run: run.contains(symbol),
-    };
-    Some((file.rsplit_once('/')?.1.split_once('-')?.0, function))
-}
-
-/// The shortest prefixes that select what has run. `functions` are sorted, and have `common` equal bytes.
-fn prefixes<'a>(functions: &[Function<'a>], common: usize) -> Vec<&'a str> {
-    let bytes = |has_run| {
-        functions
-            .iter()
-            .filter(|it| it.has_run == has_run)
-            .map(|it| it.bytes)
-            .sum::<u64>()
-    };
-    let (first, last) = (functions[0].section, functions[functions.len() - 1].section);
-    if bytes(true) == 0 {
-        return Vec::new();
-    }
-    if first == last || bytes(false) <= UNUSED_BYTES_MAX + bytes(true) {
-        return vec![first.get(..common).unwrap_or(first)];
-    }
-    let next = |it: &Function| it.section.as_bytes().get(common).copied();
-    let groups = functions.chunk_by(|a, b| next(a) == next(b));
-    groups.flat_map(|it| prefixes(it, common + 1)).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_script_selects_what_has_run_without_hashes() {
-        let map = "0 0 10 16 /a b/libx-1.rlib(x.o):(.text._ZN1x5start17h01E)\n\
-                   0 0 9000 16 /a b/libx-1.rlib(x.o):(.text._ZN1x5store17h02E)\n\
-                   0 0 10 16 /a b/liby-1.rlib(y.o):(.text._ZN1y1f17h03E)";
-        let script = script(map, &HashSet::from(["_ZN1x5start17h01E"]));
-        assert!(
-            script.contains(".rlib:*(\n  .text._ZN1x5sta*\n)"),
-            "{script}"
-        );
-        assert!(
-            script.contains("libx") && !script.contains("liby"),
-            "{script}"
-        );
-    }
+    Ok(())
 }

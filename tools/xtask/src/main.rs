@@ -51,7 +51,7 @@ usage: cargo xtask <chore>
   data           bring the real data set of the tests into target/data (needs Python and pip)
   gen-messages [--check] [--jars DIRECTORY]
                  write protocol/src/messages from the schemas of Kafka's jars; --check compares
-  link-order     write tools/link/start.ld from a profile of a node's start (needs Valgrind)
+  link-order     write start.ld and requests.ld in tools/link (needs Valgrind, perf and Java)
   fuzz [MINUTES [TARGET]]  run every fuzz target, or one, for MINUTES each (10 if not given)
   fuzz --build   only compile them
   defects        build each bug-* feature, and require that a test fails
