@@ -28,6 +28,7 @@ pub mod features;
 pub mod group_config;
 pub mod image;
 pub mod kraft_control;
+pub mod newer_logs;
 pub mod partition_change;
 mod partition_invariants;
 pub mod partition_rules;

@@ -81,6 +81,8 @@ pub struct LogConfig {
     pub retention_bytes_max: Option<u64>,
     /// `Some` if the topic is tiered. The limits of retention then cover both tiers.
     pub tiering: Option<Tiering>,
+    /// `remote.log.delete.on.disable` of a topic that is not tiered: its logs give up their remote records.
+    pub deletes_remote_records: bool,
     /// `min.cleanable.dirty.ratio`: a log is compacted when more than this share of it is dirty.
     pub cleanable_ratio_min: f64,
     /// `min.compaction.lag.ms`: segments with younger records are not compacted.
@@ -145,6 +147,7 @@ impl Default for LogConfig {
             retention_ms_max: Some(7 * DAY_MS),
             retention_bytes_max: None,
             tiering: None,
+            deletes_remote_records: false,
             cleanable_ratio_min: 0.5,
             compaction_lag_ms_min: 0,
             compaction_lag_ms_max: i64::MAX,

@@ -38,6 +38,10 @@ pub struct Log {
     pub(crate) topic_id: Option<Uuid>,
     pub(crate) directory: Arc<Path>,
     pub(crate) config: Arc<LogConfig>,
+    /// The topic's settings, while `config` differs from them to keep the remote part (`tiered/remote_part`).
+    pub(crate) untiered_config: Option<Arc<LogConfig>>,
+    /// The log has been tiered since it was opened.
+    pub(crate) was_tiered: bool,
     pub(crate) segments: LogSegments,
     pub(crate) log_start: Offset,
     /// A tiered log had no checkpointed start, and was opened at 0.
@@ -151,9 +155,10 @@ impl Log {
         if offset <= self.log_start {
             return false;
         }
-        self.log_start = offset;
+        (self.log_start, self.is_start_guessed) = (offset, false);
         self.recovery_point = self.recovery_point.max(offset);
         self.has_trimmed_epochs |= self.epochs.truncate_from_start(offset);
+        self.release_remote_part();
         true
     }
 
@@ -168,18 +173,20 @@ impl Log {
             .expire(now, self.config.producer_expiration_ms);
     }
 
-    /// Applies a changed topic configuration. Queued appends were checked with the old one. When tiering ends, the
-    /// log starts with its local records.
+    /// Applies a changed topic configuration. Queued appends were checked with the old one. When tiering ends with
+    /// the deletion of the remote records, the log starts with its local ones.
     pub fn set_config(&mut self, config: Arc<LogConfig>) {
+        let local_start = self.local_start_offset();
+        self.apply_topic_config(config, self.has_remote_part());
+        let config = self.config.clone();
         if config.tiering.is_none() {
-            self.advance_log_start(self.local_start_offset());
+            self.advance_log_start(local_start);
             (self.tiered_end, self.is_start_guessed) = (None, false);
         }
         let active = &mut self.segments.active;
         active.offset_index.set_bytes_max(config.index_bytes_max);
         active.time_index.set_bytes_max(config.index_bytes_max);
         active.rule.set_interval(config.index_interval_bytes);
-        self.config = config;
     }
 
     /// Takes this log and all others of its log directory offline, because the disk is failing. The

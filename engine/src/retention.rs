@@ -21,7 +21,7 @@ use crate::segment::record_times::{Purpose, RecordTimes};
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::{SealedSegment, modified};
 use crate::segment::{file_name, removal};
-use crate::tiered::snapshots;
+use crate::tiered::{remote_part, snapshots};
 use protocol::ids::{Offset, TimestampMs};
 use ring::file::File;
 use std::io;
@@ -38,6 +38,7 @@ pub struct PlannedLogRetentionCheck {
     log_end: Offset,
     high_watermark: Offset,
     tiered_end: Option<Offset>,
+    has_ended_tiering: bool,
     directory: Arc<Path>,
     config: Arc<LogConfig>,
     partition: TopicPartition,
@@ -108,6 +109,7 @@ impl Log {
             log_end: self.log_end,
             high_watermark,
             tiered_end: self.tiered_end,
+            has_ended_tiering: self.was_tiered && self.config.tiering.is_none(),
             directory: self.directory.clone(),
             config: self.config.clone(),
             partition: self.topic_partition.clone(),
@@ -172,6 +174,9 @@ impl Log {
 impl PlannedLogRetentionCheck {
     /// Runs the check; `None` if no segment has expired.
     pub fn run_blocking(&self, now: TimestampMs) -> io::Result<Option<ExpiredSegmentRange>> {
+        if self.has_ended_tiering {
+            remote_part::unmark(&self.directory)?;
+        }
         let mut count = self.while_deletable(0, |at| Ok(self.is_below_start(at)))?;
         let (config, local) = (&self.config, self.config.copying());
         if config.cleanup.delete {
@@ -212,6 +217,7 @@ impl PlannedLogRetentionCheck {
             ))?;
         }
         sync(&directory.join(EPOCHS))?;
+        remote_part::mark(directory)?;
         sync(directory)?;
         Ok(start)
     }

@@ -9,11 +9,15 @@
 
 pub(crate) mod copy;
 mod lost_checkpoints;
+pub(crate) mod remote_part;
 pub(crate) mod restart;
 pub(crate) mod snapshots;
 
 use crate::log::Log;
-use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
+use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use protocol::batch::BatchHeader;
+use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
+use std::io;
 
 /// The local segments that have records which are not copied yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -49,8 +53,9 @@ impl Log {
     }
 
     /// The entry for `log-start-offset-checkpoint`. As in Kafka, every tiered log has one, once its start is known.
+    /// It stays after the end of tiering, so that a start after a crash finds no remote part.
     pub fn checkpointed_start(&self) -> Option<Offset> {
-        let is_listed = (self.config.tiering.is_some() && !self.is_start_guessed)
+        let is_listed = (self.was_tiered && !self.is_start_guessed)
             || self.log_start > self.segments.first_base();
         is_listed.then_some(self.log_start)
     }
@@ -83,6 +88,27 @@ impl Log {
     /// How fast the log has grown in the last seconds.
     pub fn bytes_per_second(&self, now: TimestampMs) -> u64 {
         self.write_rate.bytes_per_second(now)
+    }
+
+    /// The base offset of the segment that takes the appends. No upload has begun at or after it.
+    pub fn active_segment_offset(&self) -> Offset {
+        self.segments.active.base_offset
+    }
+
+    /// The header of the last local batch, to compare the log with the store. Blocking, and reads all headers of a segment.
+    pub fn last_batch_blocking(&self) -> io::Result<Option<BatchHeader>> {
+        let (active, mut last) = (&self.segments.active.file, None);
+        let (file, end) = match self.segments.sealed.last() {
+            Some(segment) if active.end() == Position::ZERO => {
+                (segment.file_blocking()?, segment.end)
+            }
+            _ => (active.shared().clone(), active.end()),
+        };
+        find_blocking(file, BatchHeaderWalk::new(Position::ZERO, end), |batch| {
+            last = batch.header;
+            false
+        })?;
+        Ok(last)
     }
 
     /// Whether some records are only in the store.

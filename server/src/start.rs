@@ -21,6 +21,7 @@ mod replication_tests;
 mod restored_directories;
 mod shard_service_list;
 mod shard_threads;
+mod shortened_logs;
 mod standalone;
 mod unsupported;
 mod zk_broker;

@@ -2,9 +2,11 @@
 //!
 //! Every broker reads all of `__remote_log_metadata` (`reader`) into `node/remote_logs`. In each round a shard gives its logs
 //! their tiered end, below which local retention may delete, and queues the partitions that it leads for `copy` and
-//! `expire`. Both record each step with `writer`. `demand` sets the rate of uploads. `deleted_topics` removes what no
+//! `expire`. Both first `compare` a new leader's log with the store, and record each step with `writer`. The tiered end covers only
+//! the segments of `writers` that are known to use this broker's store. `demand` sets the rate of uploads. `deleted_topics` removes what no
 //! partition is left to remove.
 
+mod compare;
 mod copy;
 mod deleted_topics;
 mod demand;
@@ -14,22 +16,25 @@ mod reader;
 pub(crate) mod restore;
 mod same_store;
 pub(crate) mod writer;
+mod writers;
 
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use config::TieringConfig;
 use protocol::error::ErrorCode;
-use protocol::ids::Offset;
+use protocol::ids::{BrokerId, Offset};
 use ring::event::LocalNotify;
-use tiering::Segment;
+use tiering::{Index, Segment};
 
 use crate::coordination::broker_connections::{
     CoordinatorToBrokerConnections, CoordinatorToBrokerRequestError,
 };
 use crate::inter_broker::broker_connection::BrokerConnectionError;
+use crate::logging::rate_limit::LineLimit;
 use crate::logging::repeated;
 use crate::node::remote_logs::{Failure, RemoteLogs, Status};
 use crate::partition::{Partition, TopicIdPartition};
@@ -49,6 +54,8 @@ pub struct Tiered {
     /// To the leaders of the metadata topic.
     connections: CoordinatorToBrokerConnections,
     same_store: same_store::SameStore,
+    comparisons: compare::Comparisons,
+    writers: writers::Writers,
     topic_deleted: LocalNotify,
 }
 
@@ -62,6 +69,11 @@ pub enum Error {
          If the objects are lost, give them up with delete-records"
     )]
     OtherStore(remote::Error),
+    #[error(
+        "the store lacks the segments that broker {0} has copied: {1}. All brokers need the same bucket and key prefix, or one shared \
+         directory. If the objects are lost, give them up with delete-records"
+    )]
+    OtherWriter(BrokerId, remote::Error),
     #[error("cannot read a local segment: {0}")]
     Local(#[from] std::io::Error),
     #[error(
@@ -111,6 +123,7 @@ pub fn start(shard: &Rc<Shard>) {
         ring::spawn(deleted_topics::delete_forever(shard.clone()));
     }
     ring::spawn(run_rounds(shard.clone()));
+    ring::spawn(writers::confirm_forever(shard.clone()));
     ring::spawn(demand::report_forever(shard.clone()));
 }
 
@@ -147,6 +160,7 @@ async fn run_rounds(shard: Rc<Shard>) {
 fn begin_round(shard: &Rc<Shard>, partition: &Rc<Partition>) {
     update_tiered_end(shard, partition);
     if leads(shard, partition) {
+        report_lost_tiering(shard, partition);
         let uploads_max = remote(shard).store.statistics().uploads_max as usize;
         queue::push(
             shard,
@@ -165,34 +179,60 @@ fn begin_round(shard: &Rc<Shard>, partition: &Rc<Partition>) {
     }
 }
 
-/// Returns the tiered end of a tiered log, if its metadata is loaded.
+/// Returns the tiered end of a tiered log, if its metadata is loaded. The log gets it as far as the store is known to have it.
 fn update_tiered_end(shard: &Shard, partition: &Partition) -> Option<Offset> {
     let index = remote(shard).index(&partition.key);
     if let Some(index) = &index {
         partition.complete_history(index);
     }
-    let (history, local_start) = (
+    let (history, from) = (
         partition.history().ok()?,
-        partition.log().ok()?.local_start_offset(),
+        partition.remote_offsets().ok()?.end,
     );
-    let index = index.filter(|_| is_tiered(partition));
-    let end = index.map(|it| it.tiered_end(&history, local_start));
-    partition.set_tiered_end(end);
-    end
+    let (index, writers) = (
+        index.filter(|_| is_tiered(partition)),
+        &shard.service::<Tiered>().writers,
+    );
+    let confirmed =
+        |it: &Arc<Index>| it.confirmed_end(&history, from, |it| writers.is_confirmed(it));
+    partition.set_tiered_end(index.as_ref().map(confirmed));
+    index.map(|it| it.tiered_end(&history, from))
 }
 
 fn report_shortened_log(shard: &Shard, partition: &Partition) {
     if let (Some(index), Ok(end)) = (remote(shard).index(&partition.key), partition.written_end())
-        && let Some(last) = index.finished_after(end).last()
         && leads(shard, partition)
     {
-        tracing::error!(
+        compare::report_other_records(partition, end, index.finished_after(end));
+    }
+}
+
+fn report_lost_tiering(shard: &Shard, partition: &Partition) {
+    static LINES: LineLimit = LineLimit::few();
+    if !partition.log().is_ok_and(|log| log.has_lost_tiering()) {
+        return;
+    }
+    if let Some(remote) = &shard.node.remote {
+        remote.has_lost_tiering.store(true, Ordering::Relaxed);
+    }
+    if let Some(more) = LINES.due(&partition.topic) {
+        tracing::warn!(
             partition = %partition.name(),
-            "the log ends at offset {end}, but tiered storage has records up to {}, as after a lost disk or an unclean election. \
-             They are not served, and stay in the store until retention passes them; see docs/restore.md",
-            last.end - 1
+            "the log has records in tiered storage, but its topic lacks remote.storage.enable=true, as after older metadata was put \
+             back. Nothing is copied or expires. Set the topic's retention again, and then that key; or set \
+             remote.log.delete.on.disable=true to delete the remote records{more}"
         );
     }
+}
+
+/// What follows the key prefix in the keys of a partition's objects.
+pub fn folder(topic: &str, key: TopicIdPartition) -> String {
+    format!("{topic}-{}/{}/", key.topic_id, key.partition)
+}
+
+/// Why a shard keeps local segments that are recorded as copied.
+pub fn store_failure(shard: &Shard) -> Option<Failure> {
+    shard.service::<Tiered>().writers.failure()
 }
 
 fn is_tiered(partition: &Partition) -> bool {
@@ -230,6 +270,7 @@ pub struct LeadershipListener;
 impl ReplicaRoleChangeListener for LeadershipListener {
     /// A new leader does not wait for the next round: its log start may be too low, and clients ask for its tiered end.
     fn leadership_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
+        report_lost_tiering(shard, partition);
         if shard.node.remote.is_none() || !is_tiered(partition) {
             return;
         }
@@ -250,6 +291,7 @@ impl ReplicaRoleChangeListener for LeadershipListener {
     fn leadership_ended(&self, shard: &Shard, partition: &Partition) {
         if let Some(remote) = &shard.node.remote {
             remote.change_status(partition.key, |it| *it = Status::default());
+            shard.service::<Tiered>().comparisons.forget(&partition.key);
         }
     }
 

@@ -8,7 +8,9 @@
 //! | unfenced | wants to shut down, and leads | it leaves all ISRs, and is in controlled shutdown |
 //! | unfenced | wants to shut down, leads nothing, and all active brokers know that | it is fenced, and may shut down |
 
-use protocol::ids::{BrokerEpoch, BrokerId, Offset, Uuid};
+use std::collections::BTreeMap;
+
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
 use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
 use super::leadership::{after_loss_of, elect_missing_leaders, leads_any};
@@ -16,6 +18,7 @@ use super::{KraftBrokerSessions, KraftDecisionContext, leaderless, registered};
 use crate::cordons;
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::RegisteredBroker;
+use crate::newer_logs::{self, NewerLog};
 use crate::record::{BrokerRegistrationChangeRecord, MetadataRecord};
 use crate::standalone_bootstrap::{RegisteredBrokerState, advance};
 
@@ -34,6 +37,7 @@ pub fn heartbeat(
     session.offset = Offset(request.current_metadata_offset);
     session.log_ends = leaderless::reported_log_ends(context.image, request);
     let mut records = leaderless::amend_registration(context, broker, request);
+    records.extend(newer_logs::catch_up(context.image, &newer_logs_of(request)));
     let image = &context.image_after(&records);
     records.extend(after_failed_directories(
         &KraftDecisionContext { image, ..*context },
@@ -79,6 +83,21 @@ pub fn heartbeat(
         ..BrokerHeartbeatResponse::default()
     };
     Ok(MetadataRecordsAndResponse { records, outcome })
+}
+
+/// The logs whose records have a later epoch than the broker found in the metadata.
+fn newer_logs_of(request: &BrokerHeartbeatRequest) -> Vec<NewerLog> {
+    let ends = request.chiplog_log_ends.iter();
+    let newer = ends.filter(|it| it.last_epoch > it.leader_epoch);
+    let once =
+        BTreeMap::from_iter(newer.map(|it| ((it.topic_id, it.partition_index), it.last_epoch)));
+    let log = |((topic_id, index), epoch)| NewerLog {
+        topic_id,
+        index: PartitionIndex(index),
+        epoch: LeaderEpoch(epoch),
+        stored: None,
+    };
+    once.into_iter().map(log).collect()
 }
 
 /// Fences the brokers whose sessions have ended, and returns them.

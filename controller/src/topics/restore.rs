@@ -13,8 +13,8 @@ use crate::record::{MetadataRecord, next_producer_id_record};
 use crate::tiered;
 
 /// These leave room for later elections and producers. Ids of adopted logs begin at 2^62.
-const LEADER_EPOCH_MAX: i32 = 1 << 30;
-const PRODUCER_ID_MAX: i64 = 3 << 61;
+pub(crate) const LEADER_EPOCH_MAX: i32 = 1 << 30;
+pub(crate) const PRODUCER_ID_MAX: i64 = 3 << 61;
 
 /// What the bucket says about a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,6 +12,9 @@ pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 /// Name of the file with the epochs that a tiered log has after its restart.
 pub(crate) const NEXT_EPOCHS: &str = "chiplog.epochs";
 
+/// Name of the empty file of a log that has records which are only in the remote store.
+pub(crate) const TIERED: &str = "chiplog.tiered";
+
 /// Name of the file with the topic's id.
 pub(crate) const METADATA: &str = "partition.metadata";
 

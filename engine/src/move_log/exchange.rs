@@ -96,6 +96,7 @@ impl Log {
         if self.has_remote_part() {
             copy.log_start = self.log_start;
         }
+        copy.untiered_config = self.untiered_config.clone();
         copy.is_start_guessed = self.is_start_guessed;
         copy.tiered_end = self.tiered_end;
         copy.assert_order();

@@ -33,6 +33,7 @@ use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileSta
 use crate::segment::last_batch::{first_timestamp, last_batch};
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::{SealedSegment, SegmentFileSizes, modified_of};
+use crate::tiered::remote_part;
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
 use std::collections::BTreeMap;
@@ -184,6 +185,9 @@ impl LogLoader {
         let (mut active, log_end) = self.open_end()?;
         let first_base = *self.segments.keys().next().expect("the log has a segment");
         let local_start = self.from.log_start.max(first_base);
+        let untiered_config = self
+            .keep_remote_part(first_base)
+            .map_err(LogOpenError::at(&self.directory))?;
         let log_start = match self.from.config.tiering {
             // Without a checkpoint it is too low, until `confirm_start`.
             Some(_) => self.from.log_start.max(Offset::ZERO),
@@ -215,7 +219,9 @@ impl LogLoader {
             topic_partition: self.from.topic_partition,
             topic_id,
             directory: self.directory,
+            was_tiered: self.from.config.tiering.is_some(),
             config: self.from.config,
+            untiered_config,
             segments: LogSegments {
                 sealed: Arc::new(sealed),
                 active,
@@ -242,6 +248,24 @@ impl LogLoader {
             removed_files,
             health: self.from.health,
         })
+    }
+
+    /// Brings the settings and the mark of a remote part into agreement. Returns the topic's settings if it has replaced them.
+    fn keep_remote_part(&mut self, first_base: Offset) -> io::Result<Option<Arc<LogConfig>>> {
+        let (directory, config) = (&self.directory, &mut self.from.config);
+        let starts_earlier = self.from.log_start < first_base;
+        if config.tiering.is_some() {
+            // Kafka and earlier releases write no mark. Without one the log works all the same.
+            if starts_earlier && let Err(error) = remote_part::mark(directory) {
+                tracing::warn!(directory = %directory.display(), %error, "could not write chiplog.tiered");
+            }
+        } else if remote_part::is_marked(directory)? {
+            match remote_part::keeping(config).filter(|_| starts_earlier) {
+                Some(kept) => return Ok(Some(std::mem::replace(config, kept))),
+                None => remote_part::unmark(directory)?,
+            }
+        }
+        Ok(None)
     }
 
     /// Opens the last segment. A log that ends before its start offset is emptied.

@@ -142,6 +142,7 @@ fn is_of_log(name: &str) -> bool {
     [
         partition_files::EPOCHS,
         partition_files::NEXT_EPOCHS,
+        partition_files::TIERED,
         partition_files::METADATA,
     ]
     .contains(&name)

@@ -207,9 +207,35 @@ fn the_log_start_rises_only_without_copying() {
     assert_eq!(bounds(&log), [30, 30, 40]);
 
     let (_test, mut log) = tiered_to(10);
-    log.set_config(Arc::new(small_segments()));
+    log.set_config(Arc::new(LogConfig {
+        deletes_remote_records: true,
+        ..small_segments()
+    }));
     log.set_config(Arc::new(config()));
     assert_eq!((bounds(&log), log.tiered_end()), ([10, 10, 40], None));
+}
+
+#[test]
+fn a_log_whose_topic_has_lost_its_tiering_keeps_its_start() {
+    let (mut test, log) = tiered_to(20);
+    log.close().unwrap();
+    test.config = Arc::new(LogConfig {
+        retention_bytes_max: Some(1),
+        ..small_segments()
+    });
+    let mut log = test.open(Shutdown::Closed);
+    log.set_config(test.config.clone());
+    expire(&mut log, NOW).unwrap();
+    assert_eq!(
+        (bounds(&log), epochs(&log)),
+        ([0, 20, 40], ALL_EPOCHS.to_vec())
+    );
+    assert!(log.has_lost_tiering() && log.plan_copy(Offset(20), Offset(40)).is_none());
+
+    log.advance_log_start(Offset(20));
+    expire(&mut log, NOW).unwrap();
+    assert_eq!(bounds(&log), [30, 30, 40]);
+    assert_eq!(bounds(&test.open(CRASHED)), [30, 30, 40]);
 }
 
 #[test]

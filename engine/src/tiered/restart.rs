@@ -3,7 +3,7 @@
 //! Blocking. The epochs are first written to `chiplog.epochs`, and the snapshot as `.snapshot.swap`. Once both exist
 //! the restart is decided, and opening the log completes it. Invariant: a crash leaves the old log or the new one.
 
-use super::snapshots;
+use super::{remote_part, snapshots};
 use crate::append::roll;
 use crate::directory::checkpoint;
 use crate::directory::partition_files::{EPOCHS, NEXT_EPOCHS};
@@ -92,6 +92,9 @@ impl Log {
     ) -> io::Result<Vec<DelayedFileRemoval>> {
         self.check_idle()?;
         if self.config.tiering.is_none() {
+            self.apply_topic_config(self.config.clone(), !start.remote.is_empty());
+        }
+        if self.config.tiering.is_none() {
             return Err(io::Error::other("the topic is not tiered"));
         }
         tracing::info!(
@@ -125,6 +128,7 @@ impl Log {
             start.remote.end,
             checkpoint::encode_epochs(start.epochs.entries()),
         );
+        remote_part::mark(&self.directory)?;
         atomic_file::replace(&self.directory.join(NEXT_EPOCHS), &epochs)?;
         let staged = file_name::path_at_stage(&self.directory, base, Snapshot, Swap);
         atomic_file::replace(&staged, &snapshot::encode(start.producers.iter()))?;

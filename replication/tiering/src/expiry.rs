@@ -36,6 +36,8 @@ pub struct LeaderLog {
     pub high_watermark: Offset,
     /// The size of the local segments that are not copied.
     pub untiered_bytes: u64,
+    /// Whether the leader has recorded the segments that only the store had. Until then a gap may be lost metadata.
+    pub is_compared: bool,
 }
 
 /// The leader raises its log start, and then deletes the segments.
@@ -55,7 +57,10 @@ impl Expiry {
         retention: Retention,
         now: TimestampMs,
     ) -> Expiry {
-        let start = start_after_deletions(index, log);
+        let start = match log.is_compared {
+            true => start_after_deletions(index, log),
+            false => log.log_start,
+        };
         let log_start = start_after_retention(index, log, start, retention, now);
         let is_due = |(segment, state): &(&Arc<Segment>, State)| {
             if segment.last_epoch() > log.epoch {

@@ -90,7 +90,7 @@ impl Index {
         true
     }
 
-    fn update(&mut self, uuid: Uuid, state: State, custom: &Option<Vec<u8>>) {
+    pub(crate) fn update(&mut self, uuid: Uuid, state: State, custom: &Option<Vec<u8>>) {
         let key = (self.ends[&uuid], uuid);
         let (mut segment, before) = self
             .by_end
@@ -134,6 +134,12 @@ impl Index {
     /// The state of a segment; `None` if it is unknown or completely deleted.
     pub fn state(&self, uuid: Uuid) -> Option<State> {
         Some(self.by_end[&(*self.ends.get(&uuid)?, uuid)].1)
+    }
+
+    /// Whether a complete segment with this id in the store could still be recorded as finished.
+    pub fn may_record(&self, uuid: Uuid) -> bool {
+        self.state(uuid).is_none_or(|it| it == State::CopyStarted)
+            && !self.last_deleted.contains(&uuid)
     }
 
     /// Whether an object of this segment may still appear. Its deletion is then repeated instead of finished.
@@ -221,9 +227,19 @@ impl Index {
     /// The offset up to which the store has all records of the log from `from` on; `from` if it lacks that one.
     /// It is the end of a whole segment, since new replicas begin at one.
     pub fn tiered_end(&self, history: &History, from: Offset) -> Offset {
+        self.confirmed_end(history, from, |_| true)
+    }
+
+    /// Like [`Index::tiered_end`], but only up to the first segment that is not confirmed.
+    pub fn confirmed_end(
+        &self,
+        history: &History,
+        from: Offset,
+        is_confirmed: impl Fn(&Arc<Segment>) -> bool,
+    ) -> Offset {
         let (mut next, mut end) = (from, from);
         for span in self.chain(history, from) {
-            if span.start > next {
+            if span.start > next || !is_confirmed(&span.segment) {
                 break;
             }
             next = span.end;

@@ -16,9 +16,11 @@ mod lost_epochs;
 mod segment;
 #[cfg(test)]
 mod tests;
+mod unlisted;
 
 pub use event::{Event, EventError, State, metadata_partition};
 pub use expiry::{Expiry, LeaderLog, Retention};
 pub use history::{EpochStart, History};
 pub use index::{Index, Span};
 pub use segment::{PartitionId, Segment, SegmentId};
+pub use unlisted::{Correction, gaps, without_abandoned};

@@ -63,6 +63,7 @@ fn log(epochs: &[(i32, i64)], local_start: i64) -> LeaderLog {
         local_start: Offset(local_start),
         high_watermark: Offset(100),
         untiered_bytes: 10,
+        is_compared: true,
     }
 }
 

@@ -1,5 +1,7 @@
 //! Three replicas tier one partition through crashes at each step, late and repeated records, unclean elections, and former
-//! leaders that go on. No replica may lose a record that no leader has expired, or read one of another history.
+//! leaders that go on; through outages of the store that fill the disk, lost checkpoints, and metadata and disks from a backup.
+//! No replica may lose a record that no leader has expired, or read one of another history. No object may be deleted that
+//! retention keeps. Once the faults end, copying resumes and frees the disk.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,6 +12,9 @@ use tiering::{
     Event, Expiry, History, Index, LeaderLog, PartitionId, Retention, Segment, SegmentId, State,
 };
 
+/// A leader with this number of local records takes no more.
+const DISK_RECORDS: usize = 25;
+
 /// Each has one byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Record {
@@ -17,12 +22,15 @@ struct Record {
     time: i64,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Replica {
     /// From offset 0, to check reads against.
     records: Vec<Record>,
     log_start: usize,
     checkpoint: usize,
+    is_start_guessed: bool,
+    /// Whether it has compared its log with the store as the leader.
+    is_compared: bool,
     /// The base offsets of the local segments.
     bases: Vec<usize>,
     leads_in: Option<i32>,
@@ -32,10 +40,35 @@ struct Replica {
     tasks: [VecDeque<Step>; 2],
 }
 
+#[derive(Clone)]
 enum Step {
     Write(Event),
-    Upload(Uuid, Vec<Record>),
+    Upload(Object),
     Delete(Uuid),
+}
+
+#[derive(Clone)]
+struct Object {
+    segment: Arc<Segment>,
+    /// From offset 0 to the segment's end.
+    records: Vec<Record>,
+}
+
+/// All disks at one time.
+struct Backup {
+    replicas: [Replica; 3],
+    leader: usize,
+    topic: Vec<Event>,
+}
+
+/// How often the rare events have happened.
+#[derive(Clone, Copy, Debug, Default)]
+struct Seen {
+    remote_reads: usize,
+    partial_reads: usize,
+    recorded_again: usize,
+    continued: usize,
+    full_disks: usize,
 }
 
 struct Cluster {
@@ -48,11 +81,16 @@ struct Cluster {
     topic: Vec<Event>,
     /// Writes that have timed out, and still arrive.
     late: Vec<Event>,
-    objects: BTreeMap<Uuid, Vec<Record>>,
+    /// Has seen all events, also those that the topic has lost.
+    observer: Index,
+    objects: BTreeMap<Uuid, Object>,
+    is_store_down: bool,
+    /// Whether this run puts backups back and loses metadata.
+    has_losses: bool,
+    backup: Option<Backup>,
     /// The highest log start that retention has allowed.
     expired: usize,
-    remote_reads: usize,
-    partial_reads: usize,
+    seen: Seen,
 }
 
 fn offset(at: usize) -> Offset {
@@ -103,13 +141,14 @@ impl Replica {
 }
 
 impl Cluster {
-    fn new(seed: u64) -> Cluster {
+    fn new(seed: u64, seen: Seen) -> Cluster {
         let mut rng = Rng::scrambled(seed);
         let retention = Retention {
             ms: rng.one_in(3).then_some(400),
             bytes: rng.one_in(3).then_some(30),
         };
         Cluster {
+            has_losses: rng.one_in(2),
             rng,
             now: 0,
             epoch: 0,
@@ -123,20 +162,19 @@ impl Cluster {
             topic: Vec::new(),
             late: Vec::new(),
             objects: BTreeMap::new(),
+            observer: Index::default(),
+            is_store_down: false,
+            backup: None,
             expired: 0,
-            remote_reads: 0,
-            partial_reads: 0,
+            seen,
         }
     }
 
     fn step(&mut self) {
         self.now += 1;
         let at = self.rng.below(3_usize);
-        match self.rng.below(100) {
-            0..12 => self.replicas[self.leader].records.push(Record {
-                epoch: self.epoch,
-                time: self.now,
-            }),
+        match self.rng.below(102) {
+            0..12 => self.produce(),
             12..20 => self.replicas[at].roll(),
             20..26 => self.follow(at),
             26..36 => self.begin_copy(at),
@@ -146,21 +184,168 @@ impl Cluster {
             78..84 => self.replicas[at].read_topic(&self.topic),
             84..94 => self.replicas[at].delete_local(),
             94..96 => self.replicas[at].checkpoint = self.replicas[at].log_start,
-            96 => self.topic.extend(self.late.pop()),
+            96 => self.late.pop().into_iter().for_each(|it| self.append(it)),
             97..99 => self.crash(at),
-            _ => self.elect(at),
+            99 => self.elect(at),
+            100 => self.is_store_down = self.rng.one_in(4),
+            _ if self.has_losses => self.lose(at),
+            _ => {}
         }
+    }
+
+    fn produce(&mut self) {
+        let (epoch, time, leader) = (self.epoch, self.now, &mut self.replicas[self.leader]);
+        match leader.records.len() - leader.bases[0] < DISK_RECORDS {
+            true => leader.records.push(Record { epoch, time }),
+            false => self.seen.full_disks += 1,
+        }
+    }
+
+    /// The metadata topic has the reserve of a full disk.
+    fn append(&mut self, event: Event) {
+        self.observer.apply(&event);
+        self.topic.push(event);
+    }
+
+    fn lose(&mut self, at: usize) {
+        match self.rng.below(6) {
+            0 => {
+                let length = self.rng.below(self.topic.len() + 1);
+                self.topic.truncate(length);
+                self.restart_all();
+                // They would be newer than the topic.
+                (self.backup, self.late) = (None, Vec::new());
+            }
+            1 => {
+                self.crash(at);
+                let replica = &mut self.replicas[at];
+                (
+                    replica.log_start,
+                    replica.checkpoint,
+                    replica.is_start_guessed,
+                ) = (0, 0, true);
+            }
+            2 => self.put_back(),
+            _ if self.backup.is_some() => {}
+            _ => {
+                // A backup is taken of stopped nodes.
+                self.restart_all();
+                self.late.clear();
+                let (replicas, leader, topic) =
+                    (self.replicas.clone(), self.leader, self.topic.clone());
+                self.backup = Some(Backup {
+                    replicas,
+                    leader,
+                    topic,
+                });
+            }
+        }
+    }
+
+    fn restart_all(&mut self) {
+        for at in 0..3 {
+            self.crash(at);
+            let replica = &mut self.replicas[at];
+            (replica.index, replica.read) = (Index::default(), 0);
+            replica.read_topic(&self.topic);
+        }
+    }
+
+    /// If the store is up and has more of the leader's log, that log continues after it, as on a standalone node.
+    fn put_back(&mut self) {
+        let Some(backup) = self.backup.take() else {
+            return;
+        };
+        (self.replicas, self.topic) = (backup.replicas, backup.topic);
+        self.replicas.iter_mut().for_each(|it| it.leads_in = None);
+        self.restart_all();
+        self.late.clear();
+        self.elect(backup.leader);
+        let leader = &mut self.replicas[backup.leader];
+        let objects = self.objects.values().filter(|_| !self.is_store_down);
+        let last = objects.max_by_key(|it| (it.segment.last_epoch(), it.segment.end));
+        if let Some(last) = last.filter(|it| it.records.len() > leader.records.len())
+            && last.records.starts_with(&leader.records)
+            && self
+                .lacking(&last.records)
+                .all(|it| self.is_expired(&last.records, it))
+        {
+            let leader = &mut self.replicas[backup.leader];
+            (leader.records, leader.bases) = (last.records.clone(), vec![last.records.len()]);
+            leader.is_start_guessed = true;
+            self.seen.continued += 1;
+        }
+    }
+
+    /// The offsets of a log that no object has.
+    fn lacking(&self, log: &[Record]) -> impl Iterator<Item = usize> {
+        let has =
+            |it: &Object, at| it.segment.start <= offset(at) && it.records.get(at) == log.get(at);
+        (0..log.len()).filter(move |at| !self.objects.values().any(|it| has(it, *at)))
+    }
+
+    fn is_expired(&self, log: &[Record], at: usize) -> bool {
+        at < self.expired || (self.retention.ms).is_some_and(|ms| self.now - log[at].time > ms)
+    }
+
+    /// Returns whether the leader may upload and delete.
+    fn compare(&mut self, at: usize) -> bool {
+        if self.replicas[at].is_compared || self.is_store_down {
+            return self.replicas[at].is_compared;
+        }
+        self.replicas[at].read_topic(&self.topic);
+        let (replica, stored) = (&self.replicas[at], self.objects.values());
+        let unlisted = (replica.index).unlisted(
+            stored.map(|it| it.segment.clone()).collect(),
+            &replica.history(),
+        );
+        let offsets = offset(replica.log_start)..offset(replica.local_start());
+        let listed = replica.index.finished_after(Offset::ZERO);
+        let absent = Vec::from_iter(
+            listed
+                .filter(|it| !self.objects.contains_key(&it.id.uuid))
+                .cloned(),
+        );
+        let correction =
+            (replica.index).correct(&unlisted, &absent, &replica.history(), offsets.clone());
+        for segment in correction.delete {
+            self.append(update(&segment, State::DeleteStarted));
+        }
+        for segment in correction.record {
+            self.append(Event::Add(segment.clone()));
+            self.append(update(&segment, State::CopyFinished));
+            self.seen.recorded_again += 1;
+        }
+        let replica = &mut self.replicas[at];
+        replica.read_topic(&self.topic);
+        replica.is_compared = true;
+        if std::mem::take(&mut replica.is_start_guessed) {
+            let start = replica.index.first_offset(offsets).0 as usize;
+            let skipped = replica.log_start..start;
+            replica.log_start = replica.log_start.max(start);
+            for lost in skipped {
+                let log = &self.replicas[at].records;
+                assert!(
+                    self.is_expired(log, lost),
+                    "the inferred start {start} is too high"
+                );
+                self.expired = self.expired.max(lost + 1);
+            }
+        }
+        true
     }
 
     /// The election is unclean if the replica is behind. The former leader goes on until it follows.
     fn elect(&mut self, at: usize) {
         self.epoch += 1;
         (self.leader, self.replicas[at].leads_in) = (at, Some(self.epoch));
+        self.replicas[at].is_compared = false;
     }
 
     fn crash(&mut self, at: usize) {
         let replica = &mut self.replicas[at];
         replica.log_start = replica.log_start.min(replica.checkpoint);
+        replica.is_compared = false;
         for mut task in std::mem::take(&mut replica.tasks) {
             if let Some(Step::Write(event)) = task.pop_front() {
                 self.late.push(event);
@@ -196,12 +381,15 @@ impl Cluster {
     }
 
     fn begin_copy(&mut self, at: usize) {
+        if self.replicas[at].leads_in.is_none() || !self.compare(at) {
+            return;
+        }
         let replica = &mut self.replicas[at];
         let from = replica.tiered_end();
         let Some(&[start, end]) = replica.bases.windows(2).find(|it| it[1] > from) else {
             return;
         };
-        if replica.leads_in.is_none() || !replica.tasks[0].is_empty() {
+        if !replica.tasks[0].is_empty() {
             return;
         }
         let uuid = Uuid(u128::from(self.rng.bits()).to_be_bytes());
@@ -222,7 +410,10 @@ impl Cluster {
             custom: None,
             has_no_aborts: true,
         });
-        let upload = Step::Upload(uuid, replica.records[start..end].to_vec());
+        let upload = Step::Upload(Object {
+            segment: segment.clone(),
+            records: replica.records[..end].to_vec(),
+        });
         replica.tasks[0] = [
             Step::Write(Event::Add(segment.clone())),
             upload,
@@ -244,6 +435,7 @@ impl Cluster {
             local_start: offset(replica.local_start()),
             high_watermark: offset(end),
             untiered_bytes: (end - replica.tiered_end()) as u64,
+            is_compared: replica.is_compared,
         };
         let expiry = Expiry::decide(&replica.index, &log, self.retention, TimestampMs(self.now));
         let start = expiry.log_start.0 as usize;
@@ -260,7 +452,10 @@ impl Cluster {
             self.expired = start;
         }
         replica.log_start = start;
-        let steps = &mut replica.tasks[1];
+        if !self.compare(at) {
+            return;
+        }
+        let steps = &mut self.replicas[at].tasks[1];
         steps.extend(
             expiry
                 .segments
@@ -276,15 +471,31 @@ impl Cluster {
     }
 
     fn advance(&mut self, at: usize, task: usize) {
-        match self.replicas[at].tasks[task].pop_front() {
+        let is_possible = |it: &mut Step| matches!(it, Step::Write(_)) || !self.is_store_down;
+        match self.replicas[at].tasks[task].pop_front_if(is_possible) {
             Some(Step::Write(event)) => {
-                self.topic.push(Event::decode(&event.encode()).unwrap());
+                self.append(Event::decode(&event.encode()).unwrap());
                 self.late.extend(self.rng.one_in(20).then_some(event));
                 self.replicas[at].read_topic(&self.topic);
             }
-            Some(Step::Upload(id, records)) => drop(self.objects.insert(id, records)),
-            Some(Step::Delete(id)) => drop(self.objects.remove(&id)),
+            Some(Step::Upload(object)) => drop(self.objects.insert(object.segment.id.uuid, object)),
+            Some(Step::Delete(id)) => self.delete(id),
             None => {}
+        }
+    }
+
+    fn delete(&mut self, id: Uuid) {
+        let Some(Object { segment, records }) = self.objects.remove(&id) else {
+            return;
+        };
+        for lost in self
+            .lacking(&records)
+            .filter(|it| offset(*it) >= segment.start)
+        {
+            assert!(
+                self.is_expired(&records, lost),
+                "the last object with offset {lost} is deleted"
+            );
         }
     }
 
@@ -293,37 +504,42 @@ impl Cluster {
         let replica = &self.replicas[at];
         let mut missing: Vec<_> = (replica.log_start..replica.local_start()).collect();
         for span in index.chain(&replica.history(), offset(replica.log_start)) {
-            let [base, start, end] =
-                [span.segment.start, span.start, span.end].map(|it| it.0 as usize);
-            assert_eq!(
-                self.objects[&span.segment.id.uuid][start - base..end - base],
-                replica.records[start..end]
-            );
+            let [start, end] = [span.start, span.end].map(|it| it.0 as usize);
+            // Older metadata lists segments that have expired since.
+            let Some(object) = self.objects.get(&span.segment.id.uuid) else {
+                assert!(self.has_losses, "a listed segment has no object");
+                continue;
+            };
+            assert_eq!(object.records[start..end], replica.records[start..end]);
             missing.retain(|it| !(start..end).contains(it));
-            self.remote_reads += usize::from(start < replica.local_start());
-            self.partial_reads += usize::from(start < replica.local_start() && !span.is_whole());
+            self.seen.remote_reads += usize::from(start < replica.local_start());
+            self.seen.partial_reads +=
+                usize::from(start < replica.local_start() && !span.is_whole());
         }
         missing
     }
 
-    fn check(&mut self, index: &Index) {
+    fn check(&mut self) {
         for at in 0..3 {
-            for lost in self.missing(at, index) {
-                let is_old = self
-                    .retention
-                    .ms
-                    .is_some_and(|ms| self.now - self.replicas[at].records[lost].time > ms);
-                assert!(
-                    lost < self.expired || is_old,
-                    "replica {at} has lost offset {lost}"
-                );
+            let mut missing = self.missing(at, &self.observer.clone());
+            if self.has_losses {
+                // The next leader records what only the store has.
+                let replica = &self.replicas[at];
+                missing = self
+                    .lacking(&replica.records[..replica.local_start()])
+                    .collect();
+            }
+            for lost in missing {
+                let is_expired = self.is_expired(&self.replicas[at].records, lost);
+                assert!(is_expired, "replica {at} has lost offset {lost}");
             }
         }
     }
 
-    /// Without faults the leader copies all that is closed, and has no gap.
+    /// Without faults the leader copies all that is closed, has no gap, and takes records again.
     fn settle(&mut self) {
         let at = self.leader;
+        self.is_store_down = false;
         self.replicas[at].roll();
         self.replicas[at].read_topic(&self.topic);
         loop {
@@ -338,35 +554,38 @@ impl Cluster {
                 }
             }
         }
-        assert_eq!(
-            self.missing(at, &self.replicas[at].index.clone()),
-            [0_usize; 0]
-        );
+        for lost in self.missing(at, &self.replicas[at].index.clone()) {
+            let is_expired = self.is_expired(&self.replicas[at].records, lost);
+            assert!(
+                self.has_losses && is_expired,
+                "the leader cannot read offset {lost}"
+            );
+        }
         assert_eq!(
             self.replicas[at].tiered_end(),
             self.replicas[at].records.len()
         );
+        (0..self.replicas[at].bases.len()).for_each(|_| self.replicas[at].delete_local());
+        assert_eq!(self.replicas[at].bases, [self.replicas[at].records.len()]);
     }
 }
 
 fn write(segment: &Segment, state: State) -> Step {
-    Step::Write(Event::update(
-        segment,
-        state,
-        segment.broker,
-        segment.event_time,
-    ))
+    Step::Write(update(segment, state))
 }
 
-fn run(seed: u64) -> (usize, usize) {
-    let (mut cluster, mut observer) = (Cluster::new(seed), Replica::default());
+fn update(segment: &Segment, state: State) -> Event {
+    Event::update(segment, state, segment.broker, segment.event_time)
+}
+
+fn run(seed: u64, seen: Seen) -> Seen {
+    let mut cluster = Cluster::new(seed, seen);
     for _ in 0..150 {
         (0..10).for_each(|_| cluster.step());
-        observer.read_topic(&cluster.topic);
-        cluster.check(&observer.index);
+        cluster.check();
     }
     cluster.settle();
-    (cluster.remote_reads, cluster.partial_reads)
+    cluster.seen
 }
 
 #[test]
@@ -377,17 +596,22 @@ fn random_schedules_lose_no_record() {
             .map(|it| it.parse::<u64>().unwrap())
     };
     if let Some(seed) = variable("CHIPLOG_TIERING_SEED") {
-        run(seed);
+        run(seed, Seen::default());
         return;
     }
-    let (mut remote, mut partial) = (0, 0);
+    let mut seen = Seen::default();
     for seed in 0..variable("CHIPLOG_TIERING_SEEDS").unwrap_or(100) {
-        let reads = std::panic::catch_unwind(|| run(seed));
-        let reads = reads.unwrap_or_else(|_| panic!("replay with CHIPLOG_TIERING_SEED={seed}"));
-        (remote, partial) = (remote + reads.0, partial + reads.1);
+        let after = std::panic::catch_unwind(|| run(seed, seen));
+        seen = after.unwrap_or_else(|_| panic!("replay with CHIPLOG_TIERING_SEED={seed}"));
     }
+    let rare = [
+        seen.partial_reads,
+        seen.recorded_again,
+        seen.continued,
+        seen.full_disks,
+    ];
     assert!(
-        remote > partial && partial > 0,
-        "{remote} remote reads, {partial} of a segment's first part"
+        seen.remote_reads > seen.partial_reads && !rare.contains(&0),
+        "{seen:?}"
     );
 }

@@ -132,6 +132,7 @@ impl TopicSettings {
             // A later change of the broker's `log.cleanup.policy` must not cost the remote records.
             settings.log.cleanup.compact = false;
         }
+        settings.log.deletes_remote_records = tiered::deletes_remote_records(image, topic);
         settings
     }
 }

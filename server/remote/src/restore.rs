@@ -3,16 +3,19 @@
 //! The log ends with the segment of the newest leader epoch, which need not have the highest offsets: an unclean
 //! election replaces them. That segment's epochs say which others belong to the log, and where it started then.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use engine::{RestoredProducers, index_bytes};
 use protocol::ids::{LeaderEpoch, Offset};
-use tiering::{History, Segment};
+use tiering::{History, Segment, gaps, without_abandoned};
 
 use crate::inventory::{Stored, as_damage};
 use crate::{Error, Store, in_parallel};
+
+/// A restored partition skips this number of leader epochs. It may have had elections after its last upload, and clients
+/// ignore a leader of an older epoch.
+pub const EPOCH_GAP: i32 = 1000;
 
 /// What can be restored of a partition.
 #[derive(Default)]
@@ -123,42 +126,4 @@ impl StoredLog {
     pub fn last_epoch(&self) -> LeaderEpoch {
         self.epochs.last().map_or(LeaderEpoch::NONE, |it| it.0)
     }
-}
-
-/// A broker whose directory was put back from a backup uses offsets and leader epochs again. That shows as a second
-/// segment with the same start and other content, which ends the broker's earlier ones from there on.
-fn without_abandoned(mut segments: Vec<Arc<Segment>>) -> Vec<Arc<Segment>> {
-    segments.sort_by_key(|it| it.event_time);
-    let content = |it: &Segment| (it.end, it.size, it.max_timestamp);
-    let mut kept = BTreeMap::<_, BTreeMap<_, Vec<Arc<Segment>>>>::new();
-    for segment in segments {
-        let by_start = kept.entry(segment.broker).or_default();
-        if by_start
-            .get(&segment.start)
-            .is_some_and(|it| content(&it[0]) != content(&segment))
-        {
-            by_start.split_off(&segment.start);
-        }
-        by_start.entry(segment.start).or_default().push(segment);
-    }
-    kept.into_values()
-        .flat_map(BTreeMap::into_values)
-        .flatten()
-        .collect()
-}
-
-/// The parts of `wanted` that are in none of `held`.
-pub fn gaps(
-    held: impl Iterator<Item = Range<Offset>>,
-    wanted: Range<Offset>,
-) -> Vec<Range<Offset>> {
-    let mut held = Vec::from_iter(held.filter(|it| it.start < wanted.end));
-    held.sort_by_key(|it| it.start);
-    held.push(wanted.end..wanted.end);
-    let (mut gaps, mut next) = (Vec::new(), wanted.start);
-    for range in held {
-        gaps.extend((next < range.start).then_some(next..range.start));
-        next = next.max(range.end);
-    }
-    gaps
 }

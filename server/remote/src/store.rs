@@ -248,6 +248,26 @@ impl Store {
         listing.await
     }
 
+    /// Whether a partition's folder has an object of a segment that begins at or after `offset`.
+    pub async fn has_segment_from(
+        &self,
+        folder: &str,
+        offset: Offset,
+        wait_max: Duration,
+    ) -> Result<bool> {
+        let folder = format!("{}{folder}", self.0.prefix);
+        let after = format!("{folder}{:020}", offset.0);
+        self.on_reader(|it| async move {
+            let found =
+                tokio::time::timeout(wait_max, it.backend.has_key_after(&folder, &after)).await;
+            found.map_err(|_| {
+                ErrorKind::Unavailable
+                    .because(format!("{}: no response within {wait_max:?}", it.backend))
+            })?
+        })
+        .await
+    }
+
     /// Reads the manifest with this key.
     pub async fn manifest(&self, key: &str) -> Result<Manifest> {
         let key = key.to_owned();

@@ -1,12 +1,14 @@
 //! Has the broker's heartbeats report where its logs end, for the partitions without a leader
-//! (`controller/kraft_control/leaderless`). Kafka's controllers ignore that.
+//! (`controller/kraft_control/leaderless`), and for those whose logs are newer than the metadata (`controller/newer_logs`). Kafka's controllers ignore that.
 //!
 //! A KRaft controller cannot ask: it has no connections to brokers, and no credentials for them.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
-use protocol::ids::LeaderEpoch;
+use controller::MetadataImage;
+use engine::log::Log;
+use protocol::ids::{LeaderEpoch, PartitionIndex};
 use protocol::messages::broker_heartbeat::ChiplogLogEnd;
 
 use crate::node::kraft_status::KraftBrokerStatus;
@@ -15,10 +17,46 @@ use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard_requests::offset_lookup::epoch_of_last_record;
 
+/// Has the heartbeats report the logs of a starting broker that have a later epoch than their partitions, before it is elected.
+pub fn report_newer<'a>(
+    status: &KraftBrokerStatus,
+    image: &MetadataImage,
+    logs: impl Iterator<Item = (TopicIdPartition, &'a Log)>,
+) {
+    let newer = |(key, log): (TopicIdPartition, &Log)| {
+        let (known, own) = (
+            key.state_in(image)?.leader_epoch,
+            epoch_of_last_record(log)?,
+        );
+        (own > known).then(|| ChiplogLogEnd {
+            topic_id: key.topic_id,
+            partition_index: key.partition.0,
+            leader_epoch: known.0,
+            last_epoch: own.0,
+            end_offset: log.log_end_offset().0,
+        })
+    };
+    let newer = Vec::from_iter(logs.filter_map(newer));
+    if !newer.is_empty() {
+        tracing::warn!(
+            partitions = newer.len(),
+            "logs have later leader epochs than the cluster's metadata, as after the controllers were put back from a backup. \
+             chiplog's controller raises the epochs; Kafka's does not. See docs/recover.md"
+        );
+    }
+    status.set_log_ends(newer);
+}
+
 /// Runs on the metadata shard.
 pub async fn report_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
+    let mut newer = status.log_ends();
     while !shard.is_stopping() {
         let (offset, image) = (status.installed_offset(), shard.image());
+        newer.retain(|it| {
+            let key = TopicIdPartition::new(it.topic_id, PartitionIndex(it.partition_index));
+            key.state_in(&image)
+                .is_some_and(|now| now.leader_epoch.0 < it.last_epoch)
+        });
         let awaited: Arc<[_]> = (image.degraded_partitions())
             .filter(|(.., state)| {
                 state.awaits_log_ends() && state.replicas.contains(&status.broker_id)
@@ -33,7 +71,7 @@ pub async fn report_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
                 .await
                 .concat(),
         };
-        status.set_log_ends(ends);
+        status.set_log_ends([newer.clone(), ends].concat());
         let changed = status.wait_until(|now| (now.installed_offset() != offset).then_some(()));
         changed.await;
     }

@@ -6,6 +6,7 @@
 //! the metadata changed in the meantime.
 
 use controller::adopt_logs::{PartitionFoundInLogDir, adopt};
+use controller::newer_logs::{self, NewerLog};
 use controller::replica_directories::{self, AssignedDirectory};
 use controller::standalone_bootstrap::{self, StandaloneBrokerRegistration};
 use controller::topics::internal::InternalTopicSettings;
@@ -104,6 +105,17 @@ pub fn assign_directories(
 ) -> Result<(), MetadataStoreStartupError> {
     commit(store, |image| {
         replica_directories::assign(image, node, assigned)
+    })
+}
+
+/// Brings the partitions up to logs that are newer than the metadata.
+pub fn catch_up(
+    store: &mut dyn StandaloneMetadataStore,
+    logs: &[NewerLog],
+) -> Result<(), MetadataStoreStartupError> {
+    commit(store, |image| MetadataRecordsAndResponse {
+        records: newer_logs::catch_up(image, logs),
+        outcome: (),
     })
 }
 

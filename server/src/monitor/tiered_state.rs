@@ -18,6 +18,7 @@ use crate::node::remote_logs::Status;
 use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard_requests::remote_reads::RemoteReads;
+use crate::tiered;
 
 /// The consumer whose read has failed may be gone, so that no later read succeeds at its offset.
 const READ_ERROR_SHOWN_FOR_MS: i64 = 5 * 60_000;
@@ -111,6 +112,11 @@ impl TieredPartition {
         let remote = shard.node.remote.as_ref()?;
         let partition = shard.partition(key).filter(|it| it.leader().is_ok())?;
         let (log, index, status) = (partition.log().ok()?, remote.index(key), remote.status(key));
+        let copy_failure = status.copy_failure.or_else(|| tiered::store_failure(shard));
+        let status = Status {
+            copy_failure,
+            ..status
+        };
         let stored = TieredPartition {
             topic: partition.topic.clone(),
             index: key.partition.0,

@@ -2,7 +2,7 @@
 //! copying or deleting does not go on. `tiered` keeps it up to date. Appends and local reads do not use it.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use config::ServerConfig;
@@ -20,7 +20,10 @@ pub struct RemoteLogs {
     pub counters: RemoteCounters,
     /// Records of the metadata topic that were invalid, repeated, or about an unknown segment.
     pub skipped_records: AtomicU64,
+    /// A log has remote records although its topic is not tiered, so the metadata topic is needed.
+    pub has_lost_tiering: AtomicBool,
     topic: Mutex<MetadataTopic>,
+    rereads: AtomicU64,
     status: Mutex<HashMap<TopicIdPartition, Status>>,
     waiters: Waiters,
 }
@@ -88,7 +91,9 @@ impl RemoteLogs {
             store: remote::Store::start(&tiering.store)?,
             counters: RemoteCounters::default(),
             skipped_records: AtomicU64::new(0),
+            has_lost_tiering: AtomicBool::new(false),
             topic: Mutex::default(),
+            rereads: AtomicU64::new(0),
             status: Mutex::default(),
             waiters: Waiters::default(),
         }))
@@ -99,6 +104,11 @@ impl RemoteLogs {
         let topic = self.topic();
         let loaded = topic.listing(key).filter(|it| it.is_loaded)?;
         Some(loaded.indexes.get(key).cloned().unwrap_or_default())
+    }
+
+    /// How often what was read had to be forgotten, because the metadata topic was deleted or had lost records.
+    pub fn rereads(&self) -> u64 {
+        self.rereads.load(Ordering::Relaxed)
     }
 
     pub fn is_all_loaded(&self) -> bool {
@@ -169,7 +179,9 @@ impl RemoteLogs {
                 failure: None,
             },
         );
-        !before.partitions.is_empty()
+        let was_read = !before.partitions.is_empty();
+        self.rereads.fetch_add(was_read.into(), Ordering::Relaxed);
+        was_read
     }
 
     pub fn set_topic_failure(&self, failure: Failure) {
@@ -199,6 +211,8 @@ impl RemoteLogs {
             .partition(source)
             .filter(|it| it.cursor == from)
         {
+            self.rereads
+                .fetch_add(partition.is_loaded.into(), Ordering::Relaxed);
             *partition = MetadataPartition {
                 cursor: to,
                 ..Default::default()

@@ -1,5 +1,6 @@
 //! Relates a partition's log to its remote segments: by its leader epochs, and by restarting it at the end of one.
 
+use std::ops::Range;
 use std::rc::Rc;
 
 use engine::TieredStart;
@@ -18,12 +19,27 @@ impl Partition {
         Ok(History::new(log.epoch_starts(), log.log_end_offset()))
     }
 
-    /// Takes what the log's checkpoints lacked from the remote segments: earlier epochs, and the log start. It must
-    /// precede decisions by the [`Partition::history`], which would take those segments for another log's.
+    /// From the log start to the local start.
+    pub fn remote_offsets(&self) -> Result<Range<Offset>, ErrorCode> {
+        let log = self.log()?;
+        Ok(log.log_start_offset()..log.local_start_offset())
+    }
+
+    /// Takes the earlier epochs that the log's checkpoint lacked from the remote segments. It must precede decisions by the
+    /// [`Partition::history`], which would take those segments for another log's.
     pub fn complete_history(&self, index: &Index) {
         if self.log().is_ok_and(|log| log.is_start_in_doubt()) {
+            let _ = self.with_log(|log| complete_epochs(log, index));
+        }
+    }
+
+    /// Settles a log start that had no checkpoint. `index` must have been compared with the store: segments below the start
+    /// are deleted.
+    pub fn confirm_start(&self, index: &Index) {
+        if self.log().is_ok_and(|log| log.is_start_in_doubt()) {
             self.update(|state, _| {
-                complete(state.log.in_use(), index);
+                complete_epochs(state.log.in_use(), index);
+                confirm_start(state.log.in_use(), index);
                 state.assert_offset_order();
                 state.fetches.mark_changed();
             });
@@ -76,21 +92,22 @@ impl Partition {
     }
 }
 
-fn complete(log: &mut Log, index: &Index) {
-    let (log_start, local_start) = (log.log_start_offset(), log.local_start_offset());
+fn complete_epochs(log: &mut Log, index: &Index) {
     let (epoch, offset) = log
         .epoch_starts()
         .next()
-        .unwrap_or((LeaderEpoch(i32::MAX), local_start));
+        .unwrap_or((LeaderEpoch(i32::MAX), log.local_start_offset()));
     if log.prepend_epochs(&index.epochs_before(EpochStart { epoch, offset })) {
         tracing::warn!(
             partition = %log.topic_partition(),
             "leader-epoch-checkpoint lacked the epochs before offset {offset}; took them from the remote segments"
         );
     }
-    // Segments of any history count, so that none falls below the log start.
-    let first = index.finished_after(log_start).map(|it| it.start).min();
-    if log.confirm_start(first.unwrap_or(local_start)) {
+}
+
+fn confirm_start(log: &mut Log, index: &Index) {
+    let first = index.first_offset(log.log_start_offset()..log.local_start_offset());
+    if log.confirm_start(first) {
         tracing::info!(
             partition = %log.topic_partition(), log_start = %log.log_start_offset(),
             "a tiered log had no checkpoint of its start, and begins with its first segment in either tier"

@@ -194,6 +194,8 @@ pub fn prepare(
         assigned.is_put_back = put_back.contains(&node.directories.id_of(&assigned.log));
     }
     compare_replicas::note_log_ends(&node, &image, &logs, &last_run);
+    let loaded = logs.iter().flatten().map(|it| (it.key, &it.log));
+    report_log_ends::report_newer(&kraft.status, &image, loaded);
     Ok(Some(BrokerStateBeforeShardsStart {
         listeners: bind_others(&node.config, listeners)?,
         node: Arc::new(node),

@@ -12,7 +12,8 @@ use protocol::ids::{BrokerEpoch, Uuid};
 
 use super::load_logs::{self, ShardAssignedLog, is_replica};
 use super::{
-    BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security, unsupported,
+    BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security, shortened_logs,
+    unsupported,
 };
 use crate::directories::StandaloneLogDirOpener;
 use crate::entropy::random_uuid;
@@ -72,7 +73,9 @@ pub fn prepare(
     let mut node = SharedNodeState::new(config, MetadataMode::Standalone, directories, &image);
     node.remote = remote;
     node.listener_security.set_all(security);
-    let logs = found.assign_replicas(&node, &image);
+    let mut logs = found.assign_replicas(&node, &image);
+    let remote_store = node.remote.as_ref().map(|it| &it.store);
+    shortened_logs::continue_after_store(&mut *store, remote_store, &mut logs)?;
     let assigned = misrecorded_directories(&node, &image, &logs);
     startup_records::assign_directories(&mut *store, node.broker_id, &assigned)?;
     startup_records::record_cordons(&mut *store, &node)?;

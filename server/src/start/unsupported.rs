@@ -62,7 +62,10 @@ pub fn check(
 /// Checks the logs of a broker whose topics have their settings in a ZooKeeper that is not available. They would
 /// be opened as logs that are not tiered.
 pub fn check_logs(config: &ServerConfig) -> Result<(), Unsupported> {
-    let topics = preview::tiered_topics(&config.log_dirs);
+    refuse_without_settings(config, preview::tiered_topics(&config.log_dirs))
+}
+
+fn refuse_without_settings(config: &ServerConfig, topics: Vec<String>) -> Result<(), Unsupported> {
     match topics.iter().min().filter(|_| config.tiering.is_some()) {
         Some(topic) => Err(Unsupported::TieredWithoutMetadata(topic.clone())),
         None => refuse_tiered(topics),
@@ -76,7 +79,12 @@ pub fn check_local_features(config: &ServerConfig) -> Result<(), Unsupported> {
 
 pub fn check_standalone(config: &ServerConfig) -> Result<(), Unsupported> {
     let Some(local) = read_local(config) else {
-        return check_logs(config);
+        return match config.tiering {
+            Some(_) => {
+                refuse_without_settings(config, preview::unmarked_tiered_topics(&config.log_dirs))
+            }
+            None => check_logs(config),
+        };
     };
     match check_features(local.image()) {
         // An update must not lock a node out of the data that it has served.

@@ -13,7 +13,7 @@ use ring::event::{FirstFinishedFutureOutput, first_of};
 use tiering::{EpochStart, Event, PartitionId, Segment, SegmentId, State};
 
 use super::queue::Next;
-use super::{Error, Tiered, expire, leads, remote, report, update_tiered_end, writer};
+use super::{Error, Tiered, compare, expire, leads, remote, report, update_tiered_end, writer};
 use crate::clock;
 use crate::entropy;
 use crate::node::remote_counters::Count;
@@ -24,9 +24,20 @@ use crate::shard::Shard;
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 pub async fn next_segment(shard: &Rc<Shard>, partition: &Rc<Partition>) -> Next {
-    let result = match plan(shard, partition) {
-        Some(plan) => copy(shard, partition, plan).await,
-        None => {
+    let result = match (
+        compare::with_store(shard, partition).await,
+        plan(shard, partition),
+    ) {
+        (Ok(true), Some(plan)) => copy(shard, partition, plan).await,
+        (Err(error), Some(_)) => Err(error),
+        (compared, _) => {
+            if let Err(error) = compared {
+                report(
+                    "compare a log with tiered storage",
+                    &partition.name(),
+                    &error,
+                );
+            }
             discard(shard, partition.key);
             Ok(Next::InNextRound)
         }
@@ -136,7 +147,10 @@ async fn copy(shard: &Rc<Shard>, partition: &Partition, plan: PlannedCopy) -> Re
         segment.start,
         segment.end - 1
     );
-    shard.service::<Tiered>().same_store.remember(shard).await;
+    let tiered = shard.service::<Tiered>();
+    tiered.comparisons.on_upload(partition, &segment);
+    tiered.writers.confirm(segment.broker);
+    tiered.same_store.remember(shard).await;
     let has_advanced = update_tiered_end(shard, partition) >= Some(segment.end);
     Ok(if has_advanced {
         Next::AfterOthers

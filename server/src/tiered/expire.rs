@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tiering::{Expiry, LeaderLog, Retention, Segment, State};
 
 use super::queue::Next;
-use super::{Error, Tiered, is_tiered, leads, remote, report, update_tiered_end, writer};
+use super::{Error, Tiered, compare, is_tiered, leads, remote, report, update_tiered_end, writer};
 use crate::clock;
 use crate::node::remote_counters::Count;
 use crate::partition::{Partition, TopicIdPartition};
@@ -37,10 +37,13 @@ pub async fn due_segments(shard: &Rc<Shard>, partition: &Rc<Partition>) -> Next 
         });
     };
     set_lag(&due);
-    let error = delete(shard, key, &due)
-        .await
-        .err()
-        .filter(|_| leads(shard, partition));
+    let deleted = async {
+        match due.is_empty() || compare::with_store(shard, partition).await? {
+            true => delete(shard, key, &due).await,
+            false => Ok(()),
+        }
+    };
+    let error = deleted.await.err().filter(|_| leads(shard, partition));
     if error.is_none() {
         set_lag(&[]);
     }
@@ -56,7 +59,7 @@ pub async fn due_segments(shard: &Rc<Shard>, partition: &Rc<Partition>) -> Next 
 }
 
 /// Raises the log start, and returns the segments to delete.
-fn apply_retention(shard: &Shard, partition: &Partition) -> Option<Vec<Arc<Segment>>> {
+pub fn apply_retention(shard: &Shard, partition: &Partition) -> Option<Vec<Arc<Segment>>> {
     let tiered_end = update_tiered_end(shard, partition)?;
     let index = remote(shard).index(&partition.key)?;
     // A log that has never had a record may be waiting to be restored.
@@ -71,6 +74,7 @@ fn apply_retention(shard: &Shard, partition: &Partition) -> Option<Vec<Arc<Segme
         local_start: log.local_start_offset(),
         high_watermark: partition.high_watermark(),
         untiered_bytes: log.untiered(tiered_end).bytes,
+        is_compared: compare::is_done(shard, partition),
     };
     let retention = match log.config() {
         config if config.cleanup.delete => Retention {

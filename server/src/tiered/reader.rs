@@ -54,7 +54,10 @@ pub async fn follow_forever(shard: Rc<Shard>) {
         if remote(&shard).set_topic(id, sources.len()) {
             tracing::error!("{REMOTE_LOG_METADATA} was deleted or has more partitions. {REMEDY}");
         }
-        if sources.is_empty() && controller::tiered::has_topics(&shard.image()) {
+        let has_lost_tiering = remote(&shard).has_lost_tiering.load(Ordering::Relaxed);
+        if sources.is_empty()
+            && (has_lost_tiering || controller::tiered::has_topics(&shard.image()))
+        {
             create(&shard).await;
             continue;
         }

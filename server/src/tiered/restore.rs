@@ -18,9 +18,8 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, ProducerEpoch};
 use remote::inventory::Stored;
 use remote::restore::{StoredLog, Survey};
-use tiering::{Event, State};
 
-use super::{is_tiered, writer};
+use super::{folder, is_tiered, writer};
 use crate::coordination::append_markers::{self, TxnMarker};
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::logging::repeated;
@@ -143,7 +142,7 @@ async fn restore(
     }
     writer::write(
         shard,
-        missing_events(shard, &logs.index(key).unwrap_or_default(), &log),
+        writer::finished(shard, &logs.index(key).unwrap_or_default(), &log.segments),
     )
     .await?;
     if due_end(partition).is_none() || partition.leader_epoch() != role {
@@ -174,8 +173,7 @@ async fn find_log(
     partition: &Partition,
     end: Offset,
 ) -> Result<StoredLog, Box<dyn Error>> {
-    let (store, key) = (&logs.store, partition.key);
-    let folder = format!("{}-{}/{}/", partition.topic, key.topic_id, key.partition);
+    let (store, folder) = (&logs.store, folder(&partition.topic, partition.key));
     let objects = store.list(&folder).await?;
     let stored = ring::compute(move || Stored::group(objects)).await;
     let log = Survey::of(store, &stored)
@@ -188,18 +186,6 @@ async fn find_log(
              or see docs/restore.md"
         )
     })?)
-}
-
-fn missing_events(shard: &Shard, index: &tiering::Index, log: &StoredLog) -> Vec<Event> {
-    let mut events = Vec::new();
-    for segment in &log.segments {
-        let state = index.state(segment.id.uuid);
-        events.extend(state.is_none().then(|| Event::Add(segment.clone())));
-        if state.is_none_or(|it| it == State::CopyStarted) {
-            events.push(writer::update(shard, segment, State::CopyFinished));
-        }
-    }
-    events
 }
 
 /// Markers are refused until enough followers are in sync.

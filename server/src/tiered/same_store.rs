@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use config::tiering::Backend;
 use protocol::ids::TimestampMs;
-use remote::{ErrorKind, Suffix};
+use remote::{ErrorKind, Store, Suffix};
 use tiering::{Segment, State};
 
 use super::{Error, remote, settings};
@@ -18,7 +18,7 @@ use crate::shard::Shard;
 use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// One of the newest segments of this number of partitions must exist. A lifecycle rule removes the oldest.
-const SAMPLES_MAX: usize = 8;
+pub const SAMPLES_MAX: usize = 8;
 
 /// Lifecycle rules count in days.
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -82,32 +82,24 @@ impl SameStore {
         }
     }
 
-    async fn was_used_before(&self, shard: &Shard) -> remote::Result<bool> {
-        let location = remote(shard).store.location().await?;
-        let directories = shard.node.directories.clone();
-        Ok(ring::offload_concurrent(move || directories.had_store(&location)).await)
-    }
-
     async fn find_sample(&self, shard: &Shard) -> remote::Result<()> {
         // Indexes are loaded one by one, and the first may be empty.
         let loaded = remote(shard).wait_until(|| remote(shard).is_all_loaded().then_some(()));
         let _ = ring::timer::timeout(settings(shard).task_interval, loaded).await;
-        let (store, mut result) = (&remote(shard).store, Ok(()));
         let samples = self.samples(shard);
-        for segment in &samples {
-            match store.manifest(&store.key(segment, Suffix::Manifest)?).await {
-                Err(error) if error.kind == ErrorKind::Missing => result = Err(error),
-                Err(error) if error.kind != ErrorKind::Damaged => return Err(error),
-                _ => {
-                    self.is_confirmed.set(true);
-                    return Ok(());
-                }
+        let result = find_any(&remote(shard).store, &samples).await;
+        match &result {
+            Ok(()) => {
+                self.is_confirmed.set(!samples.is_empty());
+                return result;
             }
+            Err(error) if error.kind != ErrorKind::Missing => return result,
+            Err(_) => {}
         }
         let is_bucket = matches!(settings(shard).store.backend, Backend::S3(_));
         let may_have_expired = || is_bucket && samples[0].event_time < clock::now_ms() - DAY_MS;
         match result {
-            Err(error) if may_have_expired() || self.was_used_before(shard).await? => {
+            Err(error) if may_have_expired() || was_used_before(shard).await? => {
                 tracing::error!(
                     "copying goes on, since objects may have been removed, but {}",
                     Error::OtherStore(error)
@@ -138,4 +130,24 @@ impl SameStore {
         samples.truncate(SAMPLES_MAX);
         samples
     }
+}
+
+/// Whether this broker has copied to the same location in an earlier run.
+pub async fn was_used_before(shard: &Shard) -> remote::Result<bool> {
+    let location = remote(shard).store.location().await?;
+    let directories = shard.node.directories.clone();
+    Ok(ring::offload_concurrent(move || directories.had_store(&location)).await)
+}
+
+/// Fails with [`ErrorKind::Missing`] if there are samples, and the store has the manifest of none.
+pub async fn find_any(store: &Store, samples: &[Arc<Segment>]) -> remote::Result<()> {
+    let mut result = Ok(());
+    for segment in samples {
+        match store.manifest(&store.key(segment, Suffix::Manifest)?).await {
+            Err(error) if error.kind == ErrorKind::Missing => result = Err(error),
+            Err(error) if error.kind != ErrorKind::Damaged => return Err(error),
+            _ => return Ok(()),
+        }
+    }
+    result
 }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -17,7 +18,7 @@ use protocol::messages::produce::{
 };
 use protocol::topic_name::REMOTE_LOG_METADATA;
 use protocol::wire::{Records, WireEncoder};
-use tiering::{Event, Segment, State, metadata_partition};
+use tiering::{Event, Index, Segment, State, metadata_partition};
 
 use super::{Error, Tiered, remote, succeeded};
 use crate::clock;
@@ -35,6 +36,19 @@ const BATCH_EVENTS_MAX: usize = 128;
 /// This broker's event for a new state.
 pub fn update(shard: &Shard, segment: &Segment, state: State) -> Event {
     Event::update(segment, state, shard.node.broker_id, clock::now_ms())
+}
+
+/// The events that make complete segments of the store readable, as far as `index` lacks them.
+pub fn finished(shard: &Shard, index: &Index, segments: &[Arc<Segment>]) -> Vec<Event> {
+    let mut events = Vec::new();
+    for segment in segments {
+        let state = index.state(segment.id.uuid);
+        events.extend(state.is_none().then(|| Event::Add(segment.clone())));
+        if state.is_none_or(|it| it == State::CopyStarted) {
+            events.push(update(shard, segment, State::CopyFinished));
+        }
+    }
+    events
 }
 
 /// The events of a partition keep their order. After an error some may have been written.

@@ -1,5 +1,6 @@
 //! Tiered storage on a directory and on S3: standalone, in a cluster, and beside Kafka with Aiven's plugin.
 
+mod backups;
 mod deleted_topics;
 mod elections;
 mod kills;

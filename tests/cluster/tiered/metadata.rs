@@ -1,7 +1,9 @@
 //! `__remote_log_metadata` when operators mistreat it, and when a log no longer agrees with it.
 
 use chiplog_tests::node::Node;
-use chiplog_tests::tiered::{self, EARLIEST, Log, METADATA_TOPIC, OFFSET_OUT_OF_RANGE, Store};
+use chiplog_tests::tiered::{
+    self, EARLIEST, Fault, Log, METADATA_TOPIC, OFFSET_OUT_OF_RANGE, Store,
+};
 
 #[test]
 fn the_defaults_of_the_broker_do_not_shorten_it() {
@@ -37,24 +39,26 @@ fn its_deletion_deletes_no_object_and_resets_no_consumer() {
     let store = Store::directory();
     let node = tiered::node(&store);
     let mut log = Log::create(&node, "t");
-    let lost = log.tier(&node, 2);
+    log.tier(&node, 2);
     tiered::delete(&node, METADATA_TOPIC);
     node.wait_for_line(&["was deleted or has more partitions"]);
     let tiered_end = log.tier(&node, 2);
     store.wait_for_segments("t", 0..tiered_end);
     assert_eq!(log.offset(&node, EARLIEST), 0);
     assert_ne!(log.fetch(&mut node.connect(), 0).error, OFFSET_OUT_OF_RANGE);
-    log.assert_readable(&node, lost..log.end());
+    log.assert_complete(&node);
 }
 
 #[test]
 fn new_records_of_a_lost_log_are_not_taken_for_those_in_the_store() {
-    let store = Store::directory();
+    let store = Store::s3();
     let mut node = tiered::node(&store);
     Log::create(&node, "t").tier(&node, 2);
     node.stop();
     std::fs::remove_dir_all(node.log_directory().join("t-0")).unwrap();
+    store.proxy().fail_all(Fault::Unavailable);
     node.start_again();
+    store.proxy().repair();
     node.wait_for_line(&["but tiered storage has records up to 199"]);
     let mut log = Log::new("t", 0);
     log.tier(&node, 3);

@@ -274,12 +274,13 @@ fn records_that_expired_without_a_copy_stay_deleted_after_a_kill() {
 }
 
 #[test]
-fn tiered_logs_are_not_opened_without_their_metadata_log() {
+fn tiered_logs_of_other_programs_are_not_opened_without_their_metadata_log() {
     let store = Store::directory();
     let mut node = tiered::node(&store);
     Log::create(&node, "t").tier(&node, 1);
     node.stop();
     fs::remove_dir_all(node.log_directory().join("__cluster_metadata-0")).unwrap();
+    fs::remove_file(node.log_directory().join("t-0/chiplog.tiered")).unwrap();
     assert!(node.try_start_again().is_err());
     assert!(node.output().contains("docs/restore.md"));
 }

@@ -122,7 +122,7 @@ impl Observation {
             .get(key)
             .into_iter()
             .flat_map(|it| it.finished_after(Offset::ZERO));
-        remote::restore::gaps(finished.map(|it| it.start..it.end), wanted)
+        tiering::gaps(finished.map(|it| it.start..it.end), wanted)
     }
 }
 

@@ -6,14 +6,11 @@ use client::terminal;
 use controller::topics::RECORDS_PER_REQUEST_MAX;
 use protocol::messages::create_topics::CreatableTopic;
 use remote::inventory::Stored;
-use remote::restore::Survey;
+use remote::restore::{EPOCH_GAP, Survey};
 use remote::{Store, block_on};
 
 use super::bucket::{by_partition, last_upload};
 use crate::tool_error::{ToolError, ToolResult};
-
-/// The former cluster may have had elections after its last upload, and clients ignore a leader of an older epoch.
-const EPOCH_GAP: i32 = 1000;
 
 pub struct Plan {
     /// Without settings and a replication factor.

@@ -47,8 +47,7 @@ impl RemoteLog {
 
     /// From the log start to the local start.
     pub(super) fn offsets(&self) -> Result<Range<Offset>, ErrorCode> {
-        let log = self.partition.log()?;
-        Ok(log.log_start_offset()..log.local_start_offset())
+        self.partition.remote_offsets()
     }
 
     pub(super) fn store(&self) -> Result<&Store, Failure> {
@@ -76,7 +75,11 @@ impl RemoteLog {
             return Ok(Vec::new());
         }
         let index = self.index().await?;
-        self.partition.complete_history(&index);
+        if self.partition.log()?.is_start_in_doubt() {
+            // A fetch polls this for the first time while it has borrowed the log.
+            ring::yield_to_end_of_turn().await;
+            self.partition.complete_history(&index);
+        }
         spans_in(
             &index,
             &self.partition.history()?,

@@ -1,0 +1,125 @@
+//! Finds out whose segments this broker can read, before it deletes its own copies of them.
+//!
+//! `__remote_log_metadata` does not say which store a segment is in. If each broker had a directory of its own, followers would
+//! delete what only their leader's machine has.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protocol::ids::BrokerId;
+use remote::ErrorKind;
+use ring::event::LocalNotify;
+use tiering::{Segment, State};
+
+use super::same_store::{SAMPLES_MAX, find_any, was_used_before};
+use super::{Error, Tiered, is_tiered, remote, report, settings, update_tiered_end};
+use crate::node::remote_logs::Failure;
+use crate::partition::TopicIdPartition;
+use crate::shard::Shard;
+
+#[derive(Default)]
+pub struct Writers {
+    /// The brokers of which a segment was found in this broker's store.
+    confirmed: RefCell<BTreeSet<BrokerId>>,
+    /// The other brokers, each with some partitions whose local segments wait for that.
+    waiting: RefCell<BTreeMap<BrokerId, HashSet<TopicIdPartition>>>,
+    has_waiting: LocalNotify,
+    missing: RefCell<BTreeMap<BrokerId, Failure>>,
+}
+
+impl Writers {
+    /// Whether the segment is known to be in this broker's store. Otherwise it is looked for.
+    pub fn is_confirmed(&self, segment: &Arc<Segment>) -> bool {
+        if self.confirmed.borrow().contains(&segment.broker) {
+            return true;
+        }
+        let (mut all, partition) = (self.waiting.borrow_mut(), &segment.id.partition);
+        let waiting = all.entry(segment.broker).or_default();
+        if waiting.len() < SAMPLES_MAX {
+            waiting.insert(TopicIdPartition::new(partition.topic_id, partition.index));
+        }
+        self.has_waiting.notify();
+        false
+    }
+
+    pub fn confirm(&self, broker: BrokerId) {
+        self.confirmed.borrow_mut().insert(broker);
+        self.missing.borrow_mut().remove(&broker);
+    }
+
+    /// Why local segments stay although they are copied, if the store lacks a broker's segments.
+    pub fn failure(&self) -> Option<Failure> {
+        self.missing.borrow().values().next().cloned()
+    }
+}
+
+pub async fn confirm_forever(shard: Rc<Shard>) {
+    let writers = &shard.service::<Tiered>().writers;
+    while !shard.is_stopping() {
+        let all = writers.waiting.take();
+        // No log waits for the others any more.
+        writers
+            .missing
+            .borrow_mut()
+            .retain(|id, _| all.contains_key(id));
+        if all.is_empty() {
+            writers.has_waiting.wait().await;
+            continue;
+        }
+        let mut has_failed = false;
+        for (broker, keys) in all {
+            let samples = Vec::from_iter(keys.iter().filter_map(|key| newest(&shard, key, broker)));
+            let Some(first) = samples.first() else {
+                continue;
+            };
+            match look_for(&shard, broker, &samples).await {
+                Ok(()) => writers.confirm(broker),
+                Err(error) => {
+                    has_failed = true;
+                    let partition = &first.id.partition;
+                    let name = engine::TopicPartition::new(&partition.topic, partition.index);
+                    let failure = report(
+                        "find copied segments, so they stay on the disk",
+                        &name,
+                        &error,
+                    );
+                    if let Error::OtherWriter(..) = error {
+                        writers.missing.borrow_mut().insert(broker, failure);
+                    }
+                }
+            }
+        }
+        for partition in shard.partitions_of_known_topics() {
+            if is_tiered(&partition) {
+                update_tiered_end(&shard, &partition);
+                ring::yield_to_end_of_turn().await;
+            }
+        }
+        if has_failed {
+            ring::timer::sleep(settings(&shard).task_interval).await;
+        }
+    }
+}
+
+/// A lifecycle rule removes the oldest.
+fn newest(shard: &Shard, key: &TopicIdPartition, broker: BrokerId) -> Option<Arc<Segment>> {
+    let index = remote(shard).index(key)?;
+    let (segment, _) = index
+        .segments()
+        .rfind(|it| it.1 == State::CopyFinished && it.0.broker == broker)?;
+    Some(segment.clone())
+}
+
+async fn look_for(shard: &Shard, broker: BrokerId, samples: &[Arc<Segment>]) -> Result<(), Error> {
+    // This needs no request, so a broker can free its disk while the store is down.
+    if broker == shard.node.broker_id && was_used_before(shard).await? {
+        return Ok(());
+    }
+    let found = find_any(&remote(shard).store, samples).await;
+    found.map_err(|error| match error.kind {
+        ErrorKind::Missing => Error::OtherWriter(broker, error),
+        _ => Error::Store(error),
+    })
+}
