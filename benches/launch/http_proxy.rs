@@ -12,6 +12,8 @@ use std::time::Duration;
 
 const BUFFER_BYTES: usize = 256 << 10;
 const SLOW_DOWN: &str = "<Error><Code>SlowDown</Code></Error>";
+const NEEDS_CHECKSUM: &str =
+    "<Error><Code>InvalidRequest</Code><Message>Content-MD5 is required</Message></Error>";
 /// What a client reads from the responses that begin and complete an upload in parts.
 const UPLOADED: &str = "<Result><UploadId>0</UploadId><ETag>0</ETag></Result>";
 
@@ -30,6 +32,8 @@ pub struct Request {
     pub target: String,
     /// The value of the header `Range`.
     pub range: Option<String>,
+    /// Whether it has the header `Content-MD5`, or one that begins with `x-amz-checksum-`.
+    pub has_checksum: bool,
 }
 
 /// What happens to a request.
@@ -45,6 +49,8 @@ pub enum Fault {
     CutBody,
     /// It gets the response of a successful upload, and has no effect.
     Discard,
+    /// It gets the response of a bucket with Object Lock to an upload without a checksum.
+    NeedsChecksum,
 }
 
 type Rule = Box<dyn FnMut(&Request) -> Option<Fault> + Send>;
@@ -232,6 +238,7 @@ impl Shared {
             method: head.word(0).into(),
             target: head.word(1).into(),
             range: head.value("range").map(Into::into),
+            has_checksum: head.value("content-md5").is_some() || head.0.contains("x-amz-checksum-"),
         };
         let mut state = self.lock();
         let fault = state.rule.as_mut().and_then(|rule| rule(&request));
@@ -263,6 +270,7 @@ fn own_response(request: &Head, fault: Fault) -> Option<String> {
     let (head, body) = match fault {
         Fault::Unavailable => ("503 Service Unavailable", SLOW_DOWN),
         Fault::Discard => ("200 OK\r\nETag: 0", UPLOADED),
+        Fault::NeedsChecksum => ("400 Bad Request", NEEDS_CHECKSUM),
         Fault::Stall | Fault::StallResponse | Fault::CutBody => return None,
     };
     let body = if request.word(0) == "HEAD" { "" } else { body };

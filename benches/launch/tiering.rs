@@ -42,7 +42,7 @@ pub fn plugin(peers: &Path, chunk_bytes: usize) -> String {
     )
 }
 
-/// Keeps the user's AWS settings and HTTP proxies from a process.
+/// Keeps the user's AWS variables, AWS profiles and HTTP proxies from a process.
 pub fn clear_variables(command: &mut Command) -> &mut Command {
     for (name, _) in std::env::vars_os() {
         let upper = name.to_string_lossy().to_uppercase();
@@ -51,4 +51,6 @@ pub fn clear_variables(command: &mut Command) -> &mut Command {
         }
     }
     command
+        .env("AWS_SHARED_CREDENTIALS_FILE", "/dev/null")
+        .env("AWS_CONFIG_FILE", "/dev/null")
 }

@@ -14,7 +14,17 @@ pub fn chiplog(arguments: &[&str]) -> ToolOutput {
 
 /// Runs `chiplog` with `arguments`, and with `input` as standard input.
 pub fn chiplog_with_input(arguments: &[&str], input: &[u8]) -> ToolOutput {
+    run(arguments, input, &[])
+}
+
+/// Runs `chiplog` with `arguments`, and with these variables in its environment.
+pub fn chiplog_with_variables(arguments: &[&str], variables: &[(&str, &str)]) -> ToolOutput {
+    run(arguments, b"", variables)
+}
+
+fn run(arguments: &[&str], input: &[u8], variables: &[(&str, &str)]) -> ToolOutput {
     let mut child = launch::tiering::clear_variables(&mut Command::new(chiplog_command()))
+        .envs(variables.iter().copied())
         .args(arguments)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

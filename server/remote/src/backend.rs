@@ -3,12 +3,17 @@
 //! Must not know what objects contain. Each worker has its own backend, and polls its futures.
 
 mod connections;
+mod content_md5;
 mod credentials;
 pub(crate) mod directory;
+mod explain;
+mod listing;
 mod paced_body;
+mod requests;
 mod s3;
 mod stall;
 
+use std::error::Error as StdError;
 use std::fmt::{self, Display};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
@@ -18,8 +23,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use config::tiering::S3Config;
 use futures_util::StreamExt;
-use object_store::aws::AmazonS3;
-use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{
     Attribute, Attributes, GetOptions, GetResult, GetResultPayload, MultipartUpload, ObjectStore,
@@ -35,6 +38,9 @@ use crate::{Error, ErrorKind, ObjectName, Result};
 
 /// How long a read of a directory may take. A network file system can block for ever.
 const FILE_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// An error of any library, which `explain` describes.
+type Cause = Box<dyn StdError + Send + Sync>;
 
 /// An entry of a listing.
 #[derive(Clone, Debug)]
@@ -61,7 +67,7 @@ pub(crate) struct Backend {
 
 enum Kind {
     Directory(Arc<Directory>),
-    S3(AmazonS3),
+    S3(Box<s3::Client>),
 }
 
 impl Backend {
@@ -83,12 +89,12 @@ impl Backend {
             stall_max: config.stall_max.unwrap_or(stall_max),
             body_rate: body_rate.clone(),
         };
-        let client = s3::client(config, connector)
+        let client = s3::Client::new(config, &connector, &|name| std::env::var(name).ok())
             .map_err(|cause| ErrorKind::Unavailable.because(format!("{name}: {cause}")))?;
         let class = config.storage_class.clone();
         Ok(Backend {
             name,
-            kind: Kind::S3(client),
+            kind: Kind::S3(Box::new(client)),
             attributes: Attributes::from_iter(class.map(|it| (Attribute::StorageClass, it))),
             part_bytes: config.part_bytes,
             body_rate,
@@ -193,6 +199,7 @@ impl Backend {
         match &self.kind {
             Kind::Directory(directory) => directory.run(key, Directory::delete).await,
             Kind::S3(client) => match client
+                .objects
                 .delete(&path)
                 .await
                 .map_err(|it| self.explain(key, &it))
@@ -203,13 +210,14 @@ impl Backend {
         }
     }
 
-    /// The objects whose keys begin with `start`, without their names.
+    /// The objects whose keys begin with `start`, without their names. A listing that is not complete is an error.
     pub async fn list(&self, start: &str) -> Result<Vec<Object>> {
         match &self.kind {
             Kind::Directory(directory) => directory.run(start, Directory::list).await,
-            Kind::S3(client) => s3::list(client, start)
-                .await
-                .map_err(|it| self.explain(start, &it)),
+            Kind::S3(client) => {
+                let listed = client.listing.all(start).await;
+                listed.map_err(|it| self.unavailable(start, client.explain(&*it).1))
+            }
         }
     }
 
@@ -233,19 +241,15 @@ impl Backend {
         match &self.kind {
             Kind::Directory(directory) => self.in_time("", directory.check()).await,
             Kind::S3(client) => {
-                let options = PaginatedListOptions {
-                    max_keys: Some(1),
-                    ..Default::default()
-                };
-                let page = client.list_paginated(Some(prefix), options).await;
-                page.map(drop).map_err(|error| self.explain(prefix, &error))
+                let probed = client.listing.probe(prefix).await;
+                probed.map_err(|it| self.unavailable(prefix, client.explain(&*it).1))
             }
         }
     }
 
     pub fn explain(&self, key: &str, error: &object_store::Error) -> Error {
         let (kind, cause) = match (&self.kind, error) {
-            (Kind::S3(_), _) => s3::explain(error),
+            (Kind::S3(client), _) => client.explain(error),
             (_, object_store::Error::NotFound { .. }) => (ErrorKind::Missing, String::new()),
             _ => (ErrorKind::Unavailable, error.to_string()),
         };
@@ -290,7 +294,7 @@ impl Backend {
     async fn objects(&self) -> Result<&dyn ObjectStore> {
         Ok(match &self.kind {
             Kind::Directory(directory) => directory.objects().await?,
-            Kind::S3(client) => client,
+            Kind::S3(client) => &client.objects,
         })
     }
 

@@ -139,7 +139,7 @@ impl Local {
 }
 
 /// Spaces separate the settings, which lack `rsm.config.`.
-fn config(settings: &str) -> StoreConfig {
+pub(crate) fn config(settings: &str) -> StoreConfig {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     for setting in settings.split_whitespace() {
         writeln!(file, "rsm.config.{setting}").unwrap();

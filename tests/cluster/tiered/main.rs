@@ -12,5 +12,6 @@ mod replicas;
 mod restore;
 mod retention;
 mod security;
+mod services;
 mod stores;
 mod tools;

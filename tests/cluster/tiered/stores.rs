@@ -104,6 +104,30 @@ fn a_failed_upload_in_parts_is_aborted_and_repeated() {
 }
 
 #[test]
+fn uploads_have_a_checksum_only_for_a_bucket_that_asks_for_one() {
+    let store = Store::s3();
+    let part_size = "rsm.config.storage.s3.multipart.upload.part.size";
+    let node = assert_tiers(tiered::setup(&store).with(part_size, "5242880"));
+    let requests = store.proxy().take_requests();
+    assert!(requests.iter().all(|it| !it.has_checksum));
+
+    // The refusal of a large part may be lost, since the service closes the connection.
+    store.proxy().fail(|it| {
+        let is_part = it.target.contains("partNumber=");
+        let fault = [Fault::NeedsChecksum, Fault::CutBody][usize::from(is_part)];
+        (it.method == "PUT" && !it.has_checksum).then_some(fault)
+    });
+    let mut log = Log::create(&node, "locked");
+    tiered::alter(&node, "locked", "segment.bytes=5500000");
+    log.write_segments(&node, 6);
+    log.wait_for_offset(&node, EARLIEST_LOCAL, 1);
+    log.assert_complete(&node);
+    let faults = store.proxy().faults();
+    Log::create(&node, "later").tier(&node, 1);
+    assert_eq!(store.proxy().faults(), faults);
+}
+
+#[test]
 fn uploads_wait_for_a_low_quota_between_whole_parts_and_say_so() {
     let store = Store::s3();
     let part_size = "rsm.config.storage.s3.multipart.upload.part.size";

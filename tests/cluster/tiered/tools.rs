@@ -28,13 +28,13 @@ pub fn remove_segment(store: &Store, start: i64) {
         .for_each(|it| store.remove(it));
 }
 
-fn offline(store: &Store, command: &str) -> ToolOutput {
+pub fn offline(store: &Store, command: &str) -> ToolOutput {
     let command = format!("{command} --store-config {}", store.properties_file());
     chiplog(&Vec::from_iter(command.split(' ')))
 }
 
 #[track_caller]
-fn assert_prints(output: &ToolOutput, exit: i32, parts: &[&str]) {
+pub fn assert_prints(output: &ToolOutput, exit: i32, parts: &[&str]) {
     assert!(
         output.exit == exit && parts.iter().all(|it| output.output.contains(it)),
         "{output:?}"

@@ -35,10 +35,12 @@ pub struct S3Config {
 pub enum Credentials {
     Key(AccessKey),
     File(PathBuf),
-    /// The first of the next three that the environment has.
+    /// The first of the next four that the environment has.
     Environment,
     EnvironmentKey,
     WebIdentity,
+    /// A profile in the files `~/.aws/credentials` and `~/.aws/config`.
+    Profile,
     Container,
     /// The instance metadata service.
     Instance,
@@ -83,6 +85,11 @@ impl AccessKey {
 }
 
 impl S3Config {
+    /// The address of STS in the bucket's region.
+    pub fn sts_endpoint(&self) -> String {
+        amazon_endpoint("sts", &self.region)
+    }
+
     pub(super) fn of(plugins: &ValidatedConfigValues, bucket: String) -> Result<Self, ConfigError> {
         name(plugins, BUCKET_KEY)?;
         let endpoint = endpoint(plugins)?;
@@ -98,9 +105,7 @@ impl S3Config {
             // Amazon's certificate does not cover a bucket with dots.
             false => endpoint.is_some() || bucket.contains('.'),
         };
-        let country = if region.starts_with("cn-") { ".cn" } else { "" };
-        let endpoint =
-            endpoint.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com{country}"));
+        let endpoint = endpoint.unwrap_or_else(|| amazon_endpoint("s3", &region));
         let has_tls = endpoint.starts_with("https:");
         let key = "rsm.config.storage.aws.certificate.check.enabled";
         if has_tls && !plugins.flag(key) {
@@ -129,6 +134,11 @@ impl S3Config {
             credentials: credentials(plugins)?,
         })
     }
+}
+
+fn amazon_endpoint(service: &str, region: &str) -> String {
+    let country = if region.starts_with("cn-") { ".cn" } else { "" };
+    format!("https://{service}.{region}.amazonaws.com{country}")
 }
 
 /// A value that becomes part of a host name or of a header.
@@ -182,6 +192,7 @@ fn credentials(plugins: &ValidatedConfigValues) -> Result<Credentials, ConfigErr
         "DefaultCredentialsProvider" => Ok(Credentials::EnvironmentOrInstance),
         "EnvironmentVariableCredentialsProvider" => Ok(Credentials::EnvironmentKey),
         "WebIdentityTokenFileCredentialsProvider" => Ok(Credentials::WebIdentity),
+        "ProfileCredentialsProvider" => Ok(Credentials::Profile),
         "ContainerCredentialsProvider" => Ok(Credentials::Container),
         "InstanceProfileCredentialsProvider" => Ok(Credentials::Instance),
         _ => reject(format!(

@@ -11,10 +11,8 @@ use http::{HeaderValue, Method, StatusCode, Uri};
 use http_body_util::{BodyExt, Limited};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
-use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
-    HttpResponseBody, HttpService,
+    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
 };
 use security::tls::{TlsClientContext, TlsPeerRole, TlsSettings, explain_io};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -22,6 +20,7 @@ use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 
+use super::Cause;
 use super::paced_body::{BodyRate, PacedBody};
 use super::stall::WatchedStream;
 use crate::worker::unblock;
@@ -32,7 +31,6 @@ const BUFFER_BYTES_MAX: usize = 128 << 10;
 /// Of a response that is not a range: a manifest, a page of a listing, an error.
 const BODY_BYTES_MAX: usize = crate::Manifest::BYTES_MAX as usize;
 
-type Cause = Box<dyn std::error::Error + Send + Sync>;
 type Sender = SendRequest<PacedBody>;
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -44,14 +42,14 @@ pub(super) struct Connector {
     pub body_rate: BodyRate,
 }
 
-impl HttpConnector for Connector {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Connections {
+impl Connector {
+    pub fn client(&self) -> HttpClient {
+        HttpClient::new(Connections {
             stall_max: self.stall_max,
             body_rate: self.body_rate.clone(),
             tls: OnceCell::new(),
             open: Mutex::default(),
-        }))
+        })
     }
 }
 

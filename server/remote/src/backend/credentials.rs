@@ -1,150 +1,196 @@
-//! Chooses the source of S3's credentials from the settings and the environment.
+//! Chooses the source of S3's credentials from the settings and the environment, in the order of AWS's Java SDK.
 //!
 //! Without a source object_store asks the instance metadata service. Invariant: that happens only if the settings
 //! name a provider that does so.
 
-use std::io::Read;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+mod container;
+mod key_file;
+mod profile;
+#[cfg(test)]
+mod tests;
 
-use config::tiering::{AccessKey, Credentials};
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential};
+use std::sync::Arc;
+
+use config::tiering::{AccessKey, Credentials, S3Config};
+use object_store::aws::{
+    AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential, AwsCredentialProvider,
+};
 use object_store::{CredentialProvider, StaticCredentialProvider};
 
-use crate::worker::unblock;
-
-const FILE_BYTES_MAX: u64 = 1 << 20;
-const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
+use self::container::Container;
+use self::key_file::KeyFile;
+use self::profile::Profile;
+use super::explain::{KeyOrigin, NoKey};
+use super::requests::Requests;
 
 const KEY_VARIABLES: [&str; 3] = [
     "AWS_ACCESS_KEY_ID",
     "AWS_SECRET_ACCESS_KEY",
     "AWS_SESSION_TOKEN",
 ];
-const WEB_IDENTITY: &[Key] = &[Key::WebIdentityTokenFile, Key::RoleArn];
-const ECS_TASK: &[Key] = &[Key::ContainerCredentialsRelativeUri];
-const EKS_POD: &[Key] = &[
-    Key::ContainerCredentialsFullUri,
-    Key::ContainerAuthorizationTokenFile,
-];
+
+/// Looks up a variable.
+pub(super) type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Source {
-    Key(AccessKey),
-    File(PathBuf),
-    /// The options with which object_store gets the keys of a role.
-    Role(Vec<(Key, String)>),
+    /// With the names of its settings or variables.
+    Key(AccessKey, [&'static str; 3]),
+    File(KeyFile),
+    WebIdentity(WebIdentity),
+    Container(Container),
     Instance,
 }
 
+/// A role that STS grants for the token in a file.
+#[derive(Debug, PartialEq)]
+pub(super) struct WebIdentity {
+    token_file: String,
+    role: String,
+    session: Option<String>,
+    sts: String,
+}
+
 impl Source {
-    pub fn choose(
-        setting: &Credentials,
-        environment: &dyn Fn(&str) -> Option<String>,
-    ) -> Result<Source, String> {
-        // object_store's options have the names of the variables.
-        let option = |key: &Key| {
-            let value = environment(&key.as_ref().to_uppercase());
-            Some((*key, value.filter(|it| !it.is_empty())?))
+    /// Blocks, since it may read profiles.
+    pub fn choose(config: &S3Config, environment: Environment<'_>) -> Result<Source, String> {
+        let variable = &|name: &str| environment(name).filter(|it| !it.is_empty());
+        let sts = variable("AWS_ENDPOINT_URL_STS").unwrap_or_else(|| config.sts_endpoint());
+        let key = AccessKey::find(KEY_VARIABLES, variable)
+            .map(|key| key.map(|it| Source::Key(it, KEY_VARIABLES)));
+        let web = || {
+            Some(Source::WebIdentity(WebIdentity {
+                token_file: variable("AWS_WEB_IDENTITY_TOKEN_FILE")?,
+                role: variable("AWS_ROLE_ARN")?,
+                session: variable("AWS_ROLE_SESSION_NAME"),
+                sts: sts.clone(),
+            }))
         };
-        let role = |required: &[Key]| {
-            let mut options: Vec<_> = required.iter().map(option).collect::<Option<_>>()?;
-            options.extend(
-                [Key::RoleSessionName, Key::StsEndpoint]
-                    .iter()
-                    .filter_map(option),
-            );
-            Some(Source::Role(options))
-        };
-        let key = AccessKey::find(KEY_VARIABLES, environment).map(|key| key.map(Source::Key));
-        let (web, container) = (role(WEB_IDENTITY), role(ECS_TASK).or(role(EKS_POD)));
-        let source = match setting {
-            Credentials::Key(key) => Some(Source::Key(key.clone())),
-            Credentials::File(path) => Some(Source::File(path.clone())),
-            Credentials::Environment => key?.or(web).or(container),
-            Credentials::EnvironmentKey => key?,
-            Credentials::WebIdentity => web,
-            Credentials::Container => container,
-            Credentials::Instance => Some(Source::Instance),
-            Credentials::EnvironmentOrInstance => {
-                key?.or(web).or(container).or(Some(Source::Instance))
+        let profile = || Profile::of(variable).source(&sts);
+        let container = || Container::of(variable).map(Source::Container);
+        let chain = |key: Option<Source>, last: Option<Source>| {
+            if let Some(source) = key.or_else(web) {
+                return Ok(Some(source));
             }
+            match (profile(), container().or(last)) {
+                // As in the SDK, a profile for other programs does not keep a node from its role.
+                (Err(error), Some(role)) => {
+                    tracing::warn!("{error}; {} is asked instead", role.name());
+                    Ok(Some(role))
+                }
+                (Err(error), None) => Err(format!("{error}; no other credentials are set")),
+                (Ok(profile), role) => Ok(profile.or(role)),
+            }
+        };
+        let source = match &config.credentials {
+            Credentials::Key(key) => Some(Source::Key(key.clone(), AccessKey::SETTINGS)),
+            Credentials::File(path) => Some(Source::File(KeyFile::Properties(path.clone()))),
+            Credentials::Environment => chain(key?, None)?,
+            Credentials::EnvironmentKey => key?,
+            Credentials::WebIdentity => web(),
+            Credentials::Profile => profile()?,
+            Credentials::Container => container(),
+            Credentials::Instance => Some(Source::Instance),
+            Credentials::EnvironmentOrInstance => chain(key?, Some(Source::Instance))?,
         };
         source.ok_or_else(|| {
             let [id, secret, _] = AccessKey::SETTINGS;
             format!(
-                "no credentials. Set {id} and {secret}, or the variables AWS_* of a key or a role. For the role of an EC2 \
-                 instance, set rsm.config.storage.aws.credentials.provider.class=\
+                "no credentials. Set {id} and {secret}, or the variables AWS_* of a key, a role or a profile. For the \
+                 role of an EC2 instance, set rsm.config.storage.aws.credentials.provider.class=\
                  software.amazon.awssdk.auth.credentials.InstanceProfileCredentialsProvider"
             )
         })
     }
 
-    /// Blocks.
-    pub fn apply(self, builder: AmazonS3Builder) -> Result<AmazonS3Builder, String> {
-        Ok(match self {
-            Source::Key(key) => {
-                builder.with_credentials(Arc::new(StaticCredentialProvider::new(convert(key))))
-            }
-            Source::File(path) => {
-                let loaded = (Instant::now() + RELOAD_INTERVAL, read(&path)?).into();
-                builder.with_credentials(Arc::new(KeyFile { path, loaded }))
-            }
-            Source::Role(options) => options
-                .into_iter()
-                .fold(builder, |it, (key, value)| it.with_config(key, value)),
-            Source::Instance => builder,
+    pub fn origin(&self) -> KeyOrigin {
+        KeyOrigin(match self {
+            Source::Key(_, names) => names.map(str::to_owned),
+            _ => [(); 3].map(|()| format!("from {}", self.name())),
         })
+    }
+
+    /// Sends no request. Blocks.
+    pub fn into_provider(self, requests: &Requests) -> Result<AwsCredentialProvider, String> {
+        let service = self.name();
+        // object_store has its providers only as parts of a client.
+        let of_library = |builder: AmazonS3Builder| {
+            let client = requests.configure(builder).with_bucket_name("none").build();
+            client
+                .map(|it| it.credentials().clone())
+                .map_err(|error| error.to_string())
+        };
+        let (keys, advice) = match self {
+            Source::Key(key, _) => {
+                return Ok(Arc::new(StaticCredentialProvider::new(convert(key))));
+            }
+            Source::File(file) => return file.into_provider(),
+            Source::WebIdentity(web) => (
+                of_library(web.options())?,
+                "check the role's trust policy, and the token of the web identity",
+            ),
+            Source::Container(container) => (
+                container.into_provider(requests),
+                "check the authorization token, and the role of the task or of the Pod Identity association",
+            ),
+            Source::Instance => (
+                of_library(AmazonS3Builder::new())?,
+                "check that the instance has a role, and that its metadata service is enabled",
+            ),
+        };
+        Ok(Arc::new(Role {
+            keys,
+            service,
+            advice,
+        }))
+    }
+
+    fn name(&self) -> String {
+        match self {
+            Source::Key(_, [id, ..]) => (*id).to_owned(),
+            Source::File(file) => file.to_string(),
+            Source::WebIdentity(web) => format!("STS at {} for the role {}", web.sts, web.role),
+            Source::Container(container) => container.to_string(),
+            Source::Instance => "the instance metadata service".to_owned(),
+        }
     }
 }
 
-/// A key that another program replaces from time to time.
+impl WebIdentity {
+    fn options(self) -> AmazonS3Builder {
+        let builder = AmazonS3Builder::new()
+            .with_config(Key::WebIdentityTokenFile, self.token_file)
+            .with_config(Key::RoleArn, self.role)
+            .with_config(Key::StsEndpoint, self.sts);
+        match self.session {
+            Some(session) => builder.with_config(Key::RoleSessionName, session),
+            None => builder,
+        }
+    }
+}
+
+/// Keeps the errors of a service of roles from being taken for the bucket's.
 #[derive(Debug)]
-struct KeyFile {
-    path: PathBuf,
-    /// When the file is read again, and its key.
-    loaded: tokio::sync::Mutex<(Instant, Arc<AwsCredential>)>,
+struct Role {
+    keys: AwsCredentialProvider,
+    service: String,
+    advice: &'static str,
 }
 
 #[async_trait::async_trait]
-impl CredentialProvider for KeyFile {
+impl CredentialProvider for Role {
     type Credential = AwsCredential;
 
     async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
-        let (due, key) = &mut *self.loaded.lock().await;
-        if *due <= Instant::now() {
-            let path = self.path.clone();
-            let warn = |error: &String| tracing::warn!("{error}; the previous key stays in use");
-            if let Ok(Ok(new)) = unblock(move || Ok(read(&path).inspect_err(warn))).await {
-                *key = new;
-            }
-            *due = Instant::now() + RELOAD_INTERVAL;
-        }
-        Ok(key.clone())
+        let key = self.keys.get_credential().await;
+        key.map_err(|error| library_error(NoKey::new(&self.service, self.advice, &error).into()))
     }
 }
 
-fn read(path: &Path) -> Result<Arc<AwsCredential>, String> {
-    let failed = |cause: &str| {
-        format!(
-            "rsm.config.storage.aws.credentials.file={}: {cause}",
-            path.display()
-        )
-    };
-    let mut bytes = Vec::new();
-    let result =
-        std::fs::File::open(path).and_then(|it| it.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
-    result.map_err(|error| failed(&error.to_string()))?;
-    let values = text::properties::parse(&bytes).map_err(|_| failed("it is no properties file"))?;
-    let lookup = |name: &str| {
-        let short = name.trim_start_matches("rsm.config.storage.");
-        values.get(name).or(values.get(short)).cloned()
-    };
-    match AccessKey::find(AccessKey::SETTINGS, &lookup) {
-        Ok(Some(key)) => Ok(Arc::new(convert(key))),
-        Ok(None) => Err(failed(&format!("it has no {}", AccessKey::SETTINGS[0]))),
-        Err(cause) => Err(failed(&cause)),
+fn library_error(source: super::Cause) -> object_store::Error {
+    object_store::Error::Generic {
+        store: "S3",
+        source,
     }
 }
 
@@ -153,131 +199,5 @@ fn convert(key: AccessKey) -> AwsCredential {
         key_id: key.id.0,
         secret_key: key.secret.0,
         token: key.token.map(|token| token.0),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use object_store::client::{
-        HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService,
-    };
-
-    use super::*;
-    use crate::block_on;
-    use crate::worker::{Priority, Worker};
-
-    fn choose(setting: Credentials, variables: &[&str]) -> Result<Source, String> {
-        Source::choose(&setting, &|name| {
-            variables.contains(&name).then(|| "dummy".into())
-        })
-    }
-
-    #[test]
-    fn the_instance_is_chosen_only_by_a_setting() {
-        for incomplete in ["", "AWS_ROLE_ARN", "AWS_CONTAINER_CREDENTIALS_FULL_URI"] {
-            let error = choose(Credentials::Environment, &[incomplete]).unwrap_err();
-            assert!(error.contains("credentials.provider.class"), "{error}");
-        }
-        assert!(choose(Credentials::WebIdentity, &KEY_VARIABLES).is_err());
-        assert!(choose(Credentials::EnvironmentOrInstance, &KEY_VARIABLES[..1]).is_err());
-        assert_eq!(
-            choose(Credentials::EnvironmentOrInstance, &[]),
-            Ok(Source::Instance)
-        );
-    }
-
-    #[test]
-    fn a_key_in_the_environment_precedes_a_role() {
-        let role = ["AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE"];
-        assert!(matches!(
-            choose(Credentials::Environment, &role),
-            Ok(Source::Role(_))
-        ));
-        let both = [&role[..], &KEY_VARIABLES].concat();
-        assert!(matches!(
-            choose(Credentials::Environment, &both),
-            Ok(Source::Key(_))
-        ));
-    }
-
-    /// Stands in for the services of roles, and opens no socket.
-    #[derive(Debug)]
-    struct Roles;
-
-    impl HttpConnector for Roles {
-        fn connect(&self, _: &object_store::ClientOptions) -> object_store::Result<HttpClient> {
-            Ok(HttpClient::new(Roles))
-        }
-    }
-
-    #[async_trait::async_trait]
-    impl HttpService for Roles {
-        async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-            assert_eq!(request.uri().host(), Some("127.0.0.1"));
-            let body = match request.uri().path() {
-                "/pod" => {
-                    r#"{"AccessKeyId":"pod","SecretAccessKey":"s","Token":"t","Expiration":"2100-01-01T00:00:00Z"}"#
-                }
-                _ => {
-                    "<Response><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>web</AccessKeyId>\
-                      <SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>\
-                      <Expiration>2100-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleWithWebIdentityResult></Response>"
-                }
-            };
-            Ok(HttpResponse::new(body.to_owned().into()))
-        }
-    }
-
-    #[test]
-    fn a_role_gets_its_key_from_its_service() {
-        let token = tempfile::NamedTempFile::new().unwrap();
-        let environment = |name: &str| match name {
-            "AWS_CONTAINER_CREDENTIALS_FULL_URI" => Some("http://127.0.0.1/pod".to_owned()),
-            "AWS_ENDPOINT_URL_STS" => Some("https://127.0.0.1/web".to_owned()),
-            "AWS_ROLE_ARN" => Some("dummy".to_owned()),
-            _ => name
-                .ends_with("_TOKEN_FILE")
-                .then(|| token.path().display().to_string()),
-        };
-        for (setting, expected) in [
-            (Credentials::WebIdentity, "web"),
-            (Credentials::Container, "pod"),
-        ] {
-            let builder = AmazonS3Builder::new()
-                .with_bucket_name("b")
-                .with_endpoint("http://127.0.0.1");
-            let builder = builder
-                .with_metadata_endpoint("http://127.0.0.1")
-                .with_http_connector(Roles);
-            let source = Source::choose(&setting, &environment).unwrap();
-            let client = source.apply(builder).unwrap().build().unwrap();
-            assert_eq!(
-                block_on(client.credentials().get_credential())
-                    .unwrap()
-                    .key_id,
-                expected
-            );
-        }
-    }
-
-    #[test]
-    fn a_file_replaces_the_key_once_it_is_complete() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let [id, secret, _] = AccessKey::SETTINGS;
-        std::fs::write(&file, format!("{id}=old\n{secret}=dummy")).unwrap();
-        let old = read(file.path()).unwrap();
-        let worker = Worker::start("test", Priority::Normal).unwrap();
-        for (text, expected) in [
-            (format!("{id}=new"), "old"),
-            (format!("{id}=new\n{secret}=dummy"), "new"),
-        ] {
-            std::fs::write(&file, text).unwrap();
-            let keys = KeyFile {
-                path: file.path().into(),
-                loaded: (Instant::now(), old.clone()).into(),
-            };
-            let key = block_on(worker.run(async move { Ok(keys.get_credential().await.unwrap()) }));
-            assert_eq!(key.unwrap().key_id, expected);
-        }
     }
 }
