@@ -1,8 +1,8 @@
 //! Repairs a stopped partition: every intact batch stays at its offset.
 //!
-//! Blocking. A [`Plan`] only reads. `merge` joins the intact batches, less the `moved` ones, with those of another replica, and `markers` ends
-//! the transactions whose markers are still missing. `rewrite` writes the new files, with empty batches for lost offsets,
-//! so that none is given out again. `staging` puts them in place.
+//! Blocking. A [`Plan`] only reads. `merge` joins the intact batches, less the `moved` ones, with those of each `source`,
+//! and `markers` ends the transactions whose markers are still missing. `rewrite` writes the new files, with empty batches
+//! for lost offsets, so that none is given out again. `staging` puts them in place.
 //!
 //! Invariant: after a crash the partition is the old one or the repaired one.
 
@@ -10,18 +10,21 @@ mod markers;
 mod merge;
 mod moved;
 mod rewrite;
+mod source;
 mod staging;
 
 pub use markers::{Decision, Outcome};
+pub use source::Uploaded;
 
+use crate::TopicPartition;
 use crate::directory::METADATA_TOPIC;
-use crate::verify::compare::{end_with_lost, first_difference};
 use crate::verify::layout::refusal;
 use crate::verify::log_dir::is_same_topic;
 use crate::verify::transactions::Transactions;
-use crate::verify::{Difference, Kind, Partition, Progress, Report, verify};
+use crate::verify::{Kind, Partition, Progress, Report, verify};
 use merge::{Item, Merge};
-use protocol::ids::{Offset, Uuid};
+use protocol::ids::{LeaderEpoch, Offset, Uuid};
+use source::{Origin, Source};
 use staging::{Lock, Staging};
 use std::io;
 use std::ops::Range;
@@ -34,12 +37,15 @@ pub struct Plan {
     pub report: Report,
     /// The offsets that come from the other replica.
     pub copied: Vec<Range<Offset>>,
-    /// The offsets that no replica has.
+    /// The offsets that come from the store of tiered storage.
+    pub downloaded: Vec<Range<Offset>>,
+    /// The offsets that neither has.
     pub lost: Vec<Range<Offset>>,
     /// The transactions that get a new marker, or need an operator's attention.
     pub decisions: Vec<Decision>,
     partition: Partition,
-    replica: Option<(Partition, Report)>,
+    /// The first that has a batch is used.
+    sources: Vec<Source>,
     /// For a new `partition.metadata`.
     topic_id: Option<Uuid>,
     _lock: Lock,
@@ -59,10 +65,11 @@ impl Plan {
         let mut plan = Self {
             report: verify(&partition, progress)?,
             copied: Vec::new(),
+            downloaded: Vec::new(),
             lost: Vec::new(),
             decisions: Vec::new(),
             partition,
-            replica: None,
+            sources: Vec::new(),
             topic_id: None,
             _lock: lock,
         };
@@ -81,7 +88,7 @@ impl Plan {
                 .topic_id
                 .filter(|own| expected.is_none_or(|it| !is_same_topic(*own, it)))
                 .or(expected)
-                .or(plan.replica.as_ref().and_then(|(_, it)| it.topic_id));
+                .or(plan.replica().and_then(|it| it.report.topic_id));
             plan.topic_id = Some(id.ok_or_else(|| refusal(path, "partition.metadata is damaged. Copy that of any other partition or replica of the topic"))?);
         }
         if plan.loses_records()
@@ -97,6 +104,29 @@ impl Plan {
             ));
         }
         Ok(plan)
+    }
+
+    /// Takes lost batches also from these segments of tiered storage. Their files must stay until the plan is executed.
+    pub fn add_uploaded(
+        &mut self,
+        segments: Vec<Uploaded>,
+        progress: Progress<'_>,
+    ) -> io::Result<()> {
+        for segment in segments {
+            self.add_segment(segment, progress)?;
+        }
+        self.replace_lost(progress)
+    }
+
+    /// What names the partition in tiered storage; `None` if its directory does not show that.
+    pub fn identity(&self) -> Option<(&TopicPartition, Uuid)> {
+        let id = self.topic_id.or(self.report.topic_id);
+        self.partition.name.as_ref().zip(id)
+    }
+
+    /// Each leader epoch with an offset that it has certainly reached in this log.
+    pub fn epoch_ends(&self) -> Vec<(LeaderEpoch, Offset)> {
+        self.report.epochs.ends()
     }
 
     /// Whether records are gone after the repair, or may be: invalid bytes at the log's end do not tell their offsets.
@@ -166,69 +196,27 @@ impl Plan {
         Ok(())
     }
 
-    fn add_replica(&mut self, replica: Partition, progress: Progress<'_>) -> io::Result<()> {
-        let report = verify(&replica, progress)?;
-        let indexes = self
-            .partition
-            .name
-            .as_ref()
-            .zip(replica.name.as_ref())
-            .filter(|(a, b)| a.topic == b.topic);
-        if self
-            .report
-            .topic_id
-            .zip(report.topic_id)
-            .is_some_and(|(a, b)| !is_same_topic(a, b))
-            || indexes.is_some_and(|(a, b)| a != b)
-        {
-            return Err(refusal(
-                &replica.path,
-                "it belongs to another topic or partition",
-            ));
-        }
-        let both = [&self.partition, &replica];
-        if !self.report.lost.is_empty() {
-            moved::discard(both, (&mut self.report, &report), progress)?;
-        }
-        let needed = self.report.lost.last().map(|it| it.end);
-        let conflict = first_difference(both, progress, |offset, it| {
-            it == Some(Difference::Records) && !self.report.is_lost(offset)
-        })?;
-        if let Some((offset, _)) = conflict.filter(|(offset, _)| Some(*offset) <= needed) {
-            return Err(refusal(
-                &replica.path,
-                &format!(
-                    "it has other records at offset {offset}, so it is no copy of this log. If those here are the wrong ones, \
-                     move their .log file away and repeat"
-                ),
-            ));
-        }
-        self.replica = Some((replica, report));
-        Ok(())
-    }
-
     fn replace_lost(&mut self, progress: Progress<'_>) -> io::Result<()> {
         let mut transactions = Transactions::new(&self.partition)?;
-        let (mut merge, mut copied, mut lost) = (Merge::new(self), Vec::new(), Vec::new());
+        let (mut copied, mut downloaded, mut lost) = (Vec::new(), Vec::new(), Vec::new());
+        let mut record = |origin, offsets| match origin {
+            Some(Origin::Replica) => extend(&mut copied, offsets),
+            Some(Origin::Store) => extend(&mut downloaded, offsets),
+            None => extend(&mut lost, offsets),
+        };
+        let mut merge = Merge::new(self);
         for segment in &self.partition.segments {
             transactions.begin_segment(segment)?;
             merge.segment(segment, progress, &mut |item| {
                 match item {
                     Item::Own(batch, _) => transactions.add(&batch),
-                    Item::Copied(batch, _) => {
+                    Item::Copied(batch, _, origin) => {
                         transactions.add(&batch);
-                        extend(&mut copied, batch.offsets());
+                        record(Some(origin), batch.offsets());
                     }
                     Item::Lost(offsets) => {
                         transactions.add_lost(offsets.clone());
-                        extend(
-                            if self.is_compacted_away(&offsets) {
-                                &mut copied
-                            } else {
-                                &mut lost
-                            },
-                            offsets,
-                        );
+                        record(self.compacted_in(&offsets), offsets);
                     }
                 }
                 Ok(())
@@ -237,22 +225,8 @@ impl Plan {
         }
         transactions.finish();
         self.decisions = markers::decide(self, &transactions)?;
-        (self.copied, self.lost) = (copied, lost);
+        (self.copied, self.downloaded, self.lost) = (copied, downloaded, lost);
         Ok(())
-    }
-
-    /// Whether the other replica shows that these offsets need no records.
-    fn is_compacted_away(&self, offsets: &Range<Offset>) -> bool {
-        self.replica.as_ref().is_some_and(|(replica, report)| {
-            let is_damaged = report
-                .lost
-                .iter()
-                .any(|it| it.start < offsets.end && offsets.start < it.end);
-            report.is_compacted
-                && !is_damaged
-                && replica.segments[0].base <= offsets.start
-                && offsets.end <= end_with_lost(report)
-        })
     }
 }
 

@@ -26,6 +26,7 @@ mod transaction_index;
 
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 use crate::tiered::bucket::Bucket;
+use crate::tiered::completeness;
 use crate::tool_error::ToolError;
 use client::terminal;
 use std::fs;
@@ -184,22 +185,44 @@ fn dump_all(
     let Some(config) = &options.store_config else {
         return dump_files(&options.files, options, out, errors, mismatches);
     };
-    let failed =
-        |error: ToolError| DumpLogFatalError::new("java.io.IOException", error.to_string());
-    let bucket = Bucket::open(config).map_err(failed)?;
+    let bucket = Bucket::open(config).map_err(of_store)?;
+    let mut is_complete = true;
     for key in &options.files {
-        for segment in bucket.segments_at(key).map_err(failed)? {
-            writeln!(out, "Downloading {}", segment.stem)?;
-            let copy = bucket.download(&segment).map_err(failed)?;
-            let files = match key.ends_with(".indexes") {
-                true => &copy.indexes[..],
-                false => std::slice::from_ref(&copy.log),
-            };
-            let files = Vec::from_iter(files.iter().map(|it| it.display().to_string()));
-            dump_files(&files, options, out, errors, mismatches)?;
+        for partition in bucket.select(key).map_err(of_store)? {
+            for segment in partition.uploaded() {
+                writeln!(out, "Downloading {}", segment.stem)?;
+                let Some(copy) = completeness::download(&bucket, segment).map_err(of_store)? else {
+                    continue;
+                };
+                let files = match key.ends_with(".indexes") {
+                    true => &copy.indexes[..],
+                    false => std::slice::from_ref(&copy.log),
+                };
+                let files = Vec::from_iter(files.iter().map(|it| it.display().to_string()));
+                dump_files(&files, options, out, errors, mismatches)?;
+            }
+            let found = completeness::check(&bucket, &partition).map_err(of_store)?;
+            for finding in &found.findings {
+                crate::segments::print(finding, errors)?;
+                mismatches.has_damage |= finding.is_damage() && options.read_past_damage;
+                is_complete &= !finding.is_damage() || options.read_past_damage;
+            }
+            for doubt in &found.doubts {
+                writeln!(errors, "ERROR {doubt}")?;
+                is_complete = false;
+            }
         }
     }
-    Ok(())
+    match is_complete {
+        true => Ok(()),
+        false => Err(of_store(ToolError::message(
+            "Not all segments were dumped.",
+        ))),
+    }
+}
+
+fn of_store(error: ToolError) -> DumpLogFatalError {
+    DumpLogFatalError::new("java.io.IOException", error)
 }
 
 fn dump_files(

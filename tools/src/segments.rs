@@ -1,6 +1,7 @@
 //! `chiplog segments`: verifies, compares and repairs the files of logs. Kafka has no such tool.
 
 mod compare;
+mod remote_copies;
 mod repair;
 mod verify;
 

@@ -4,6 +4,7 @@
 pub mod bucket;
 mod check;
 mod compare;
+pub mod completeness;
 mod list;
 mod metadata_topic;
 mod observe;

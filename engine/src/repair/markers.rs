@@ -145,7 +145,9 @@ impl Evidence<'_> {
                     part.first
                 }..end,
             )
-            .filter(|it| !(self.shared.contains(&part.first) && self.plan.is_compacted_away(it)))
+            .filter(|it| {
+                !(self.shared.contains(&part.first) && self.plan.compacted_in(it).is_some())
+            })
             .peekable();
         lost.peek()?;
         let mut listed = self
@@ -219,7 +221,7 @@ impl Evidence<'_> {
 
 fn shared_parts(plan: &Plan, transactions: &Transactions) -> io::Result<HashSet<Offset>> {
     let mut shared = HashSet::new();
-    let Some((replica, _)) = plan.replica.as_ref().filter(|(_, it)| it.is_compacted) else {
+    let Some(replica) = plan.replica().filter(|it| it.report.is_compacted) else {
         return Ok(shared);
     };
     let mut firsts: Vec<_> = transactions
@@ -229,7 +231,7 @@ fn shared_parts(plan: &Plan, transactions: &Transactions) -> io::Result<HashSet<
         .map(|it| it.first)
         .collect();
     firsts.sort();
-    let mut cursor = Cursor::new(replica);
+    let mut cursor = Cursor::new(&replica.partition);
     for first in firsts {
         if cursor
             .seek(first, &mut drop)?

@@ -1,6 +1,7 @@
-//! Goes through a damaged log in the order of offsets, with another replica's batches in place of the lost ones.
+//! Goes through a damaged log in the order of offsets, with the batches of its sources in place of the lost ones.
 
 use super::Plan;
+use super::source::{Origin, Source};
 use crate::verify::compare::Cursor;
 use crate::verify::layout::refusal;
 use crate::verify::{Batch, Progress, Reader, Report, Segment};
@@ -11,7 +12,7 @@ use std::ops::Range;
 /// A batch comes with the reader that has its bytes.
 pub(super) enum Item<'r, 'a> {
     Own(Batch, &'r mut Reader<'a>),
-    Copied(Batch, &'r mut Reader<'a>),
+    Copied(Batch, &'r mut Reader<'a>, Origin),
     Lost(Range<Offset>),
 }
 
@@ -20,7 +21,7 @@ type Visit<'v, 'a> = &'v mut dyn FnMut(Item<'_, 'a>) -> io::Result<()>;
 pub(super) struct Merge<'a> {
     plan: &'a Plan,
     lost: &'a [Range<Offset>],
-    replica: Option<Cursor<'a>>,
+    sources: Vec<(&'a Source, Cursor<'a>)>,
 }
 
 impl<'a> Merge<'a> {
@@ -28,7 +29,11 @@ impl<'a> Merge<'a> {
         Self {
             plan,
             lost: &plan.report.lost,
-            replica: plan.replica.as_ref().map(|(it, _)| Cursor::new(it)),
+            sources: Vec::from_iter(
+                plan.sources
+                    .iter()
+                    .map(|it| (it, Cursor::new(&it.partition))),
+            ),
         }
     }
 
@@ -55,38 +60,15 @@ impl<'a> Merge<'a> {
         {
             self.lost = later;
             let mut next = lost.start;
-            while let Some((cursor, (replica, report))) =
-                self.replica.as_mut().zip(self.plan.replica.as_ref())
-                && let Some(batch) = cursor
-                    .seek(next, &mut drop)?
-                    .filter(|it| it.offsets().start < lost.end)
-            {
-                let (batch, offsets) = (corrected(batch, report), batch.offsets());
-                let own = self
-                    .plan
-                    .report
-                    .epochs
-                    .checkpoint
-                    .as_ref()
-                    .and_then(|it| it.epoch_of(offsets.start));
-                if offsets.start < next
-                    || offsets.end > lost.end
-                    || own.is_some_and(|it| it != batch.header.leader_epoch)
-                {
-                    return Err(refusal(
-                        &replica.path,
-                        &format!(
-                            "its batch at offset {} is from another leader, so it is no copy of this log",
-                            offsets.start
-                        ),
-                    ));
-                }
+            while let Some((batch, at)) = self.first_within(next..lost.end)? {
+                let ((source, cursor), offsets) = (&mut self.sources[at], batch.offsets());
                 if next < offsets.start {
                     visit(Item::Lost(next..offsets.start))?;
                 }
                 visit(Item::Copied(
                     batch,
                     cursor.reader.as_mut().expect("it has found a batch"),
+                    source.origin,
                 ))?;
                 next = offsets.end;
             }
@@ -95,6 +77,41 @@ impl<'a> Merge<'a> {
             }
         }
         Ok(())
+    }
+
+    /// The earliest batch that a source has of these offsets, and the index of that source.
+    fn first_within(&mut self, lost: Range<Offset>) -> io::Result<Option<(Batch, usize)>> {
+        let checkpoint = self.plan.report.epochs.checkpoint.as_ref();
+        let mut first: Option<(Batch, usize)> = None;
+        for (at, (source, cursor)) in self.sources.iter_mut().enumerate() {
+            let mut next = lost.start;
+            let end = first.map_or(lost.end, |it| it.0.header.base_offset);
+            while next.max(source.offsets.start) < end.min(source.offsets.end)
+                && let Some(batch) = cursor.seek(next, &mut drop)?
+                && batch.header.base_offset < end.min(source.offsets.end)
+            {
+                let (batch, offsets) = (corrected(batch, &source.report), batch.offsets());
+                let own = checkpoint.and_then(|it| it.epoch_of(offsets.start));
+                if lost.start <= offsets.start
+                    && offsets.end <= lost.end
+                    && own.is_none_or(|it| it == batch.header.leader_epoch)
+                {
+                    first = Some((batch, at));
+                    break;
+                }
+                if source.origin == Origin::Replica {
+                    return Err(refusal(
+                        &source.partition.path,
+                        &format!(
+                            "its batch at offset {} is from another leader, so it is no copy of this log",
+                            offsets.start
+                        ),
+                    ));
+                }
+                next = offsets.end;
+            }
+        }
+        Ok(first)
     }
 }
 

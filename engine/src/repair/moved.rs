@@ -3,11 +3,12 @@
 //! Example: bytes are cut out from within the header of the batch at 5 to the same place in the batch at 6. What is left
 //! is valid, has offset 5, and is followed by a gap. Only the other replica shows that this batch belongs at 6.
 
-use crate::verify::compare::Cursor;
+use crate::verify::compare::{ALL_OFFSETS, Cursor};
 use crate::verify::{Batch, Finding, Kind, Partition, Progress, Report};
 use protocol::ids::Offset;
 use std::collections::HashMap;
 use std::io;
+use std::ops::Range;
 
 /// Counts the offsets of moved batches as lost, so that they are taken from `replica`.
 pub(super) fn discard(
@@ -17,7 +18,8 @@ pub(super) fn discard(
 ) -> io::Result<()> {
     // For each CRC of a batch next to lost offsets: the batch, and where the replica has it.
     let mut suspects: HashMap<u32, Vec<(Batch, Vec<Offset>)>> = HashMap::new();
-    each_batch(own, progress, |batch| {
+    let known = replica.start()..of_replica.end;
+    each_batch(own, known.clone(), progress, |batch| {
         let (offsets, lost) = (batch.offsets(), &report.lost);
         let next = lost.get(lost.partition_point(|it| it.end < offsets.start));
         if next.is_some_and(|it| it.start <= offsets.end) {
@@ -25,7 +27,7 @@ pub(super) fn discard(
             same_crc.push((batch, Vec::new()));
         }
     })?;
-    each_batch(replica, progress, |other| {
+    each_batch(replica, ALL_OFFSETS, progress, |other| {
         for (batch, found) in suspects.get_mut(&other.header.crc).into_iter().flatten() {
             let mut header = other.header;
             (header.base_offset, header.leader_epoch) =
@@ -36,8 +38,7 @@ pub(super) fn discard(
         }
     })?;
     // Equal batches are common, so the replica must also show that this one is not at its offset.
-    let is_known =
-        |offset| (replica.start()..of_replica.end).contains(&offset) && !of_replica.is_lost(offset);
+    let is_known = |offset| known.contains(&offset) && !of_replica.is_lost(offset);
     let mut moved = Vec::new();
     let is_base = |offset| own.segments.iter().any(|it| it.base == offset);
     for (batch, found) in suspects.into_values().flatten() {
@@ -72,11 +73,14 @@ pub(super) fn discard(
 
 fn each_batch(
     partition: &Partition,
+    within: Range<Offset>,
     progress: Progress<'_>,
     mut visit: impl FnMut(Batch),
 ) -> io::Result<()> {
-    let (mut cursor, mut next) = (Cursor::new(partition), Offset::ZERO);
-    while let Some(batch) = cursor.seek(next, progress)? {
+    let (mut cursor, mut next) = (Cursor::new(partition), within.start);
+    while next < within.end
+        && let Some(batch) = cursor.seek(next, progress)?
+    {
         next = batch.offsets().end;
         visit(batch);
     }

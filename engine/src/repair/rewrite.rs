@@ -69,10 +69,10 @@ pub(super) fn run(plan: &Plan, staging: &mut Staging, progress: Progress<'_>) ->
     for segment in &plan.partition.segments {
         rewrite.begin(segment)?;
         merge.segment(segment, progress, &mut |item| match item {
-            Item::Own(batch, _) | Item::Copied(batch, _) if rewrite.is_removed(&batch) => {
+            Item::Own(batch, _) | Item::Copied(batch, ..) if rewrite.is_removed(&batch) => {
                 rewrite.fill(batch.offsets())
             }
-            Item::Own(batch, reader) | Item::Copied(batch, reader) => {
+            Item::Own(batch, reader) | Item::Copied(batch, reader, _) => {
                 rewrite.add(&batch, || reader.bytes_of(&batch))
             }
             Item::Lost(offsets) => rewrite.fill(offsets),

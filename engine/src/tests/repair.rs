@@ -4,6 +4,7 @@ mod cases;
 pub(super) mod faults;
 mod random;
 mod spacing;
+mod uploaded;
 
 use super::*;
 use crate::compact::batch_list;

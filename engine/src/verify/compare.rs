@@ -5,6 +5,8 @@ use protocol::ids::Offset;
 use std::io;
 use std::ops::Range;
 
+pub(crate) const ALL_OFFSETS: Range<Offset> = Offset::ZERO..Offset(i64::MAX);
+
 /// The result of [`compare`].
 #[derive(Debug)]
 pub struct Comparison {
@@ -39,7 +41,7 @@ pub fn compare(replicas: [&Partition; 2], progress: Progress<'_>) -> io::Result<
     let offsets = [0, 1].map(|at| replicas[at].start()..end_with_lost(&reports[at]));
     let common = offsets[0].start.max(offsets[1].start)..offsets[0].end.min(offsets[1].end);
     let mut compacted_from = None;
-    let difference = first_difference(replicas, progress, |offset, difference| {
+    let difference = first_difference(replicas, ALL_OFFSETS, progress, |offset, difference| {
         let is_compaction = match difference {
             None => true,
             Some(Difference::Absent(at)) => {
@@ -69,12 +71,13 @@ pub(crate) fn end_with_lost(report: &Report) -> Offset {
 /// The first difference that `counts`. It is called with `None` for a batch that compaction has rewritten differently.
 pub(crate) fn first_difference(
     replicas: [&Partition; 2],
+    within: Range<Offset>,
     progress: Progress<'_>,
     mut counts: impl FnMut(Offset, Option<Difference>) -> bool,
 ) -> io::Result<Option<(Offset, Difference)>> {
     let mut cursors = replicas.map(Cursor::new);
-    let mut from = Offset::ZERO;
-    loop {
+    let mut from = within.start;
+    while from < within.end {
         let (offsets, difference) = match (
             cursors[0].seek(from, progress)?,
             cursors[1].seek(from, progress)?,
@@ -103,6 +106,7 @@ pub(crate) fn first_difference(
         }
         from = offsets.end;
     }
+    Ok(None)
 }
 
 fn difference_of(a: &Batch, b: &Batch) -> Option<Difference> {

@@ -28,6 +28,22 @@ pub(crate) struct Epochs {
     pub(crate) corrected: BTreeMap<Offset, LeaderEpoch>,
     /// The checkpoint, unless it is wrong.
     pub(crate) checkpoint: Option<LeaderEpochCache>,
+    /// The first offset of the last intact batch of each epoch.
+    last_batches: BTreeMap<LeaderEpoch, Offset>,
+}
+
+impl Epochs {
+    /// Each epoch with an offset that it has certainly reached in this log.
+    pub(crate) fn ends(&self) -> Vec<(LeaderEpoch, Offset)> {
+        let Some(checkpoint) = &self.checkpoint else {
+            let batches = self.last_batches.iter();
+            return batches.map(|(epoch, at)| (*epoch, at.next())).collect();
+        };
+        let entries = checkpoint.entries();
+        let starts = entries.iter().skip(1).map(|it| it.start_offset);
+        let ends = starts.chain([Offset(i64::MAX)]);
+        entries.iter().map(|it| it.epoch).zip(ends).collect()
+    }
 }
 
 impl Runs {
@@ -102,6 +118,7 @@ impl Runs {
         Epochs {
             corrected,
             checkpoint: is_right.then_some(checkpoint),
+            last_batches: self.0.iter().map(|it| (it.epoch, it.last)).collect(),
         }
     }
 }

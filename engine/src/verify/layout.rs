@@ -34,6 +34,8 @@ pub struct Partition {
     pub segments: Vec<Segment>,
     /// The only segment to check, with its indexes.
     pub(crate) only: Option<PathBuf>,
+    /// The end of that segment, if it was downloaded from the store of tiered storage.
+    pub(crate) uploaded_end: Option<Offset>,
     pub(crate) snapshots: Vec<Offset>,
     pub(crate) metadata_snapshots: Vec<PathBuf>,
     /// Compaction is replacing segments, or was at a crash.
@@ -124,6 +126,14 @@ impl Partition {
         }
     }
 
+    /// A segment that was downloaded from the store of tiered storage, and that ends at `end`.
+    pub fn uploaded(log: &Path, end: Offset) -> io::Result<Self> {
+        let mut found = Self::read(&parent(log), Arc::default())?.restricted_to(log)?;
+        (found.segments[0].next, found.segments[0].end) = (Some(end), end);
+        found.uploaded_end = Some(end);
+        Ok(found)
+    }
+
     /// The size of its segments.
     pub fn bytes(&self) -> u64 {
         self.segments.iter().filter_map(|it| it.bytes).sum()
@@ -174,6 +184,7 @@ impl Partition {
             path: path.to_owned(),
             segments: Vec::new(),
             only: None,
+            uploaded_end: None,
             snapshots,
             metadata_snapshots: paths,
             has_swap: files.iter().any(|it| it.stage == SegmentFileStage::Swap),
@@ -197,6 +208,9 @@ impl Partition {
 
     /// The files as they are now.
     pub(super) fn listed_again(&self) -> io::Result<Self> {
+        if self.uploaded_end.is_some() {
+            return Ok(self.clone());
+        }
         let found = Self::read_as(&self.path, self.name.clone(), self.log_dir.clone())?;
         match &self.only {
             Some(file) => found.restricted_to(file),
@@ -210,6 +224,13 @@ impl Partition {
             && self
                 .entry(&self.log_dir.log_starts)
                 .is_some_and(|it| it < self.start())
+    }
+
+    /// Whether the checkpoint lists its start although that is not within a segment, as it does for every tiered log.
+    pub fn looks_tiered(&self) -> bool {
+        let base = self.segments.first().map(|it| it.base);
+        self.entry(&self.log_dir.log_starts)
+            .is_some_and(|it| Some(it) <= base)
     }
 
     /// The first offset that a reader can get from these files.

@@ -2,6 +2,7 @@
 //!
 //! No file says whether a topic is compacted, and a follower has gaps before its own cleaner has run. So gaps are
 //! damage unless the cleaner's checkpoint, a rewritten batch, or a gap among keyed records of a sound segment shows compaction.
+//! A segment from the store of tiered storage has the size that was uploaded, so there any gap beside keyed records does.
 
 use super::epochs::{Epochs, Runs};
 use super::frames::DECOMPRESSED_BYTES_MAX;
@@ -210,13 +211,14 @@ impl<'a> Check<'a> {
         } else {
             Vec::new()
         };
-        let mut inner = self.gaps[gaps_before..]
+        let is_uploaded = self.partition.uploaded_end.is_some();
+        let mut telling = self.gaps[gaps_before..]
             .iter()
-            .filter(|(_, it)| Some(it.end) != segment.next);
+            .filter(|(_, it)| is_uploaded || Some(it.end) != segment.next);
         let is_sound = found == 0 && of_indexes.is_empty();
-        if let Some(((_, gap), first)) = inner.next().zip(first)
-            && (is_sound || inner.count() >= 2)
-            && has_keys(&mut reader, &first)?
+        if let Some((_, gap)) = telling.next()
+            && (is_sound || is_uploaded || telling.count() >= 2)
+            && first.map_or(Ok(is_uploaded), |it| has_keys(&mut reader, &it))?
         {
             self.compacted_gap.get_or_insert(gap.clone());
         }
@@ -243,8 +245,9 @@ impl<'a> Check<'a> {
         if let Some(gap) = self.compacted_gap.take() {
             self.report.is_compacted = true;
             let cause = format!(
-                "no batch has {}, which is right only if the topic is compacted",
-                Offsets(&gap)
+                "no batch has {}, which is right only if the topic {} compacted",
+                Offsets(&gap),
+                self.partition.uploaded_end.map_or("is", |_| "was once")
             );
             return self.add(Kind::Note, self.partition.path.clone(), cause);
         }

@@ -4,14 +4,18 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 
 use clap::Args;
+use client::terminal;
 use engine::repair::{Outcome, Plan};
 use engine::verify::{Offsets, Partition};
 
 use super::Status;
+use super::remote_copies::RemoteCopies;
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
+use crate::tiered::bucket::Bucket;
 
-const LOSS: &str = "Records may be lost. If another replica has them, name a copy of its directory with --from: replication \
-does not bring them back. Otherwise add --accept-loss.";
+const FROM_STORE: &str = "name the broker's properties file with --store-config, so that records are taken from the store";
+const FROM_REPLICA: &str = "If another replica has them, name a copy of its directory with --from: replication does not \
+bring them back.";
 
 #[derive(Args)]
 pub struct Options {
@@ -20,6 +24,9 @@ pub struct Options {
     /// Take lost batches from this directory: another replica of the partition, or a copy of it.
     #[arg(long, value_name = "DIRECTORY")]
     from: Option<PathBuf>,
+    /// A broker's properties file. Lost batches are then also taken from its tiered storage.
+    #[arg(long, value_name = "FILE")]
+    store_config: Option<PathBuf>,
     /// Repair the partition. The replaced files are kept. Without it, the command only prints its plan.
     #[arg(long)]
     execute: bool,
@@ -29,21 +36,35 @@ pub struct Options {
 }
 
 pub(super) fn run(options: &Options, out: &mut dyn Write) -> io::Result<Status> {
-    let bytes = Partition::at(&options.partition)?.bytes();
+    let bucket = options.store_config.as_deref().map(Bucket::open);
+    let bucket = bucket.transpose().map_err(io::Error::other)?;
+    let partition = Partition::at(&options.partition)?;
+    let bytes = partition.bytes();
     let passes = if options.from.is_some() { 7 } else { 2 };
     let bar = ToolProgressBar::new("Planning", ProgressBarUnit::Bytes, passes * bytes);
-    let plan = Plan::new(&options.partition, options.from.as_deref(), &mut |bytes| {
+    let mut plan = Plan::new(&options.partition, options.from.as_deref(), &mut |bytes| {
         bar.advance(bytes)
     })?;
     drop(bar);
+    let copies = match bucket.filter(|_| !plan.lost.is_empty()) {
+        Some(bucket) => RemoteCopies::add(&bucket, &mut plan).map_err(|error| {
+            io::Error::other(format!(
+                "Nothing was changed, since the store may have the lost records and cannot be read: {error}"
+            ))
+        })?,
+        None => RemoteCopies::default(),
+    };
     print(&plan, out)?;
+    for note in &copies.notes {
+        writeln!(out, "NOTE {}", terminal::single_line(note))?;
+    }
     let is_refused = plan.loses_records() && !options.accept_loss;
     if !options.execute && plan.report.is_sound() {
         return Ok(Status::Sound);
     }
     if !options.execute || is_refused {
         if is_refused {
-            writeln!(out, "{LOSS}")?;
+            writeln!(out, "Records may be lost. {}", advice(options, &partition))?;
         }
         writeln!(
             out,
@@ -67,6 +88,18 @@ pub(super) fn run(options: &Options, out: &mut dyn Write) -> io::Result<Status> 
         )?;
     }
     Ok(Status::Sound)
+}
+
+/// A loss is advised only after every other way. A copy of a partition, or a killed broker's, may not look tiered.
+fn advice(options: &Options, partition: &Partition) -> String {
+    const OTHERWISE: &str = "Otherwise add --accept-loss.";
+    match (&options.store_config, partition.looks_tiered()) {
+        (Some(_), _) => format!("{FROM_REPLICA} {OTHERWISE}"),
+        (None, true) => format!("The partition is tiered: {FROM_STORE}. {FROM_REPLICA}"),
+        (None, false) => {
+            format!("{FROM_REPLICA} If the topic is tiered, {FROM_STORE}. {OTHERWISE}")
+        }
+    }
 }
 
 fn print(plan: &Plan, out: &mut dyn Write) -> io::Result<()> {
@@ -93,6 +126,9 @@ fn print(plan: &Plan, out: &mut dyn Write) -> io::Result<()> {
     )?;
     for offsets in &plan.copied {
         writeln!(out, "- Take {} from the other replica.", Offsets(offsets))?;
+    }
+    for offsets in &plan.downloaded {
+        writeln!(out, "- Take {} from the store.", Offsets(offsets))?;
     }
     for offsets in &plan.lost {
         writeln!(out, "- Leave {} without records.", Offsets(offsets))?;

@@ -1,8 +1,9 @@
 //! `chiplog segments verify`. A partition that cannot be read does not end the check of the others.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Mutex, mpsc};
 use std::thread;
 
@@ -14,7 +15,11 @@ use serde_json::{Value, json};
 
 use super::Status;
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
-use crate::tiered::bucket::Bucket;
+use crate::tiered::bucket::{Bucket, Download, Selected};
+use crate::tiered::completeness;
+
+const ENDS: &str = "The store alone does not show whether the oldest or the newest segments of a partition are gone. \
+`chiplog tiered check` does.";
 
 #[derive(Args)]
 pub struct Options {
@@ -105,46 +110,57 @@ fn of_files(options: &Options, out: &mut dyn Write) -> io::Result<Summary> {
 
 /// Downloads one segment at a time. Remote segments may overlap, so each is verified alone.
 fn of_bucket(bucket: &Bucket, options: &Options, out: &mut dyn Write) -> io::Result<Summary> {
-    let (mut summary, mut segments) = (Summary::default(), Vec::new());
+    let (mut summary, mut partitions) = (Summary::default(), Vec::new());
+    summary.is_remote = true;
     for path in &options.paths {
-        segments.extend(
-            bucket
-                .segments_at(&path.to_string_lossy())
-                .map_err(io::Error::other)?,
-        );
-    }
-    let bar = ToolProgressBar::new(
-        "Verifying",
-        ProgressBarUnit::Bytes,
-        segments.iter().map(Stored::bytes).sum(),
-    );
-    for segment in &segments {
-        match bucket.download(segment) {
+        match bucket.select(&path.to_string_lossy()) {
+            Ok(selected) => partitions.extend(selected),
             Err(error) => summary.fail(&error),
-            Ok(copy) => {
-                for partition in Selection::of(&copy.log)?.partitions {
-                    let mut partition = partition?;
-                    let mut report = verify(&partition, &mut |_| {})?;
-                    for finding in &mut report.findings {
-                        let suffix = if copy.indexes.contains(&finding.file) {
-                            "indexes"
-                        } else {
-                            "log"
-                        };
-                        finding.file = format!("{}.{suffix}", segment.stem).into();
-                    }
-                    partition.path = Path::new(&segment.stem).with_file_name("");
-                    summary.count(&report, &partition);
+        }
+    }
+    let uploaded = partitions.iter().flat_map(Selected::uploaded);
+    let bytes = uploaded.map(Stored::bytes).sum();
+    let bar = ToolProgressBar::new("Verifying", ProgressBarUnit::Bytes, bytes);
+    for partition in &partitions {
+        let folder = completeness::folder(&partition.0[0]);
+        for segment in partition.uploaded() {
+            match completeness::download(bucket, segment) {
+                Ok(Some(copy)) => {
+                    let (report, mut files) = verify_copy(&copy, segment)?;
+                    files.path.clone_from(&folder);
+                    summary.count(&report, &files);
                     bar.suspend(|| summary.add(report.findings, options, out))?;
                 }
+                Ok(None) => {}
+                Err(error) => summary.fail(&error),
             }
+            bar.advance(segment.bytes());
         }
-        bar.advance(segment.bytes());
+        match completeness::check(bucket, partition) {
+            Ok(found) => {
+                summary.count_missing(&found.findings, folder);
+                bar.suspend(|| summary.add(found.findings, options, out))?;
+                found.doubts.iter().for_each(|it| summary.fail(it));
+            }
+            Err(error) => summary.fail(&error),
+        }
     }
-    Ok(Summary {
-        is_remote: true,
-        ..summary
-    })
+    Ok(summary)
+}
+
+/// The findings name objects instead of the downloaded files.
+fn verify_copy(copy: &Download, segment: &Stored) -> io::Result<(Report, Partition)> {
+    let files = copy.files()?;
+    let mut report = verify(&files, &mut |_| {})?;
+    for finding in &mut report.findings {
+        let suffix = if copy.indexes.contains(&finding.file) {
+            "indexes"
+        } else {
+            "log"
+        };
+        finding.file = format!("{}.{suffix}", segment.stem).into();
+    }
+    Ok((report, files))
 }
 
 /// Passes the results to `take` in the order of the items.
@@ -190,7 +206,16 @@ impl Summary {
             .fold(self.lost_offsets, i64::saturating_add);
     }
 
-    fn fail(&mut self, error: &dyn std::error::Error) {
+    fn count_missing(&mut self, findings: &[Finding], partition: PathBuf) {
+        let lost = findings.iter().map(|it| it.lost.end - it.lost.start);
+        self.lost_offsets = lost.fold(self.lost_offsets, i64::saturating_add);
+        if findings.iter().any(Finding::is_damage) {
+            self.damaged_partitions.insert(partition.clone());
+        }
+        self.partitions.insert(partition);
+    }
+
+    fn fail(&mut self, error: &dyn Display) {
         note!("ERROR {error}");
         self.errors.push(error.to_string());
     }
@@ -218,6 +243,9 @@ impl Summary {
             self.batches,
             self.bytes
         )?;
+        if self.is_remote && self.segments > 0 {
+            writeln!(out, "{ENDS}")?;
+        }
         if self.is_damaged {
             let advice = if self.is_remote {
                 ""

@@ -1,14 +1,18 @@
 //! Opens the store that a broker's file names, and finds and downloads its segments.
 
 use std::fs::{self, File};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, SecondsFormat};
 use clap::Args;
 use config::tiering::StoreConfig;
+use engine::verify::Partition;
+use protocol::ids::{Offset, Uuid};
 use remote::inventory::Stored;
 use remote::{Store, block_on};
 use tempfile::TempDir;
+use tiering::Segment;
 
 use crate::tool_error::{ToolError, ToolResult};
 
@@ -28,7 +32,24 @@ pub struct Bucket {
 pub struct Download {
     pub log: PathBuf,
     pub indexes: Vec<PathBuf>,
+    end: Offset,
     _directory: TempDir,
+}
+
+/// The segments that a command's argument names in one partition: sorted by key, and at least one.
+pub struct Selected(pub Vec<Stored>);
+
+impl Download {
+    pub fn files(&self) -> io::Result<Partition> {
+        Partition::uploaded(&self.log, self.end)
+    }
+}
+
+impl Selected {
+    /// Those that have a manifest.
+    pub fn uploaded(&self) -> impl Iterator<Item = &Stored> {
+        self.0.iter().filter(|it| it.is_uploaded())
+    }
 }
 
 impl Bucket {
@@ -45,21 +66,29 @@ impl Bucket {
         Ok(Stored::group(block_on(self.store.list(""))?))
     }
 
-    /// The uploaded segments of a topic or, if `place` has a slash, those with a key that begins with it. Never empty.
-    pub fn segments_at(&self, place: &str) -> ToolResult<Vec<Stored>> {
+    /// The segments of a topic or, if `place` has a slash, those with a key that begins with it. At least one is uploaded.
+    pub fn select(&self, place: &str) -> ToolResult<Vec<Selected>> {
         let start = place.strip_prefix(&self.prefix).unwrap_or(place);
         let folder = start.rsplit_once('/').map(|it| it.0);
-        let mut segments = Stored::group(block_on(self.store.list(folder.unwrap_or(place)))?);
+        let mut listed = Stored::group(block_on(self.store.list(folder.unwrap_or(place)))?);
         let start = format!("{}{start}", self.prefix);
-        segments.retain(|it| match folder {
+        listed.retain(|it| match folder {
             Some(_) => it.objects.iter().any(|it| it.key.starts_with(&start)),
             None => it.name.topic == place,
         });
-        segments.retain(Stored::is_uploaded);
-        match segments.is_empty() {
-            true => Err(self.lacks(&format!("segment of {place}"))),
-            false => Ok(segments),
+        let partitions = by_topic(&listed).flat_map(by_partition);
+        let partitions = Vec::from_iter(partitions.map(|it| Selected(it.to_vec())));
+        if partitions.iter().any(|it| it.uploaded().next().is_some()) {
+            return Ok(partitions);
         }
+        let condition = partitions.first().map_or("", |_| " with a manifest");
+        Err(self.lacks(&format!("segment of {place}{condition}")))
+    }
+
+    /// The segments that a partition has now.
+    pub fn partition(&self, topic: &str, id: Uuid, index: i32) -> ToolResult<Vec<Stored>> {
+        let folder = format!("{topic}-{id}/{index}/");
+        Ok(Stored::group(block_on(self.store.list(&folder))?))
     }
 
     pub fn lacks(&self, what: &str) -> ToolError {
@@ -69,17 +98,16 @@ impl Bucket {
         ))
     }
 
-    pub fn download(&self, stored: &Stored) -> ToolResult<Download> {
-        let segment = block_on(stored.inspect(&self.store))?.map_err(ToolError::Message)?;
+    pub fn download(&self, segment: &Segment) -> ToolResult<Download> {
         let directory = TempDir::with_prefix("chiplog-segment-")?;
         let folder = directory
             .path()
-            .join(format!("remote-{}", stored.name.partition));
+            .join(format!("remote-{}", segment.id.partition.index.0));
         fs::create_dir(&folder)?;
         let path = |offset: i64, suffix: &str| folder.join(format!("{offset:020}.{suffix}"));
         let log = path(segment.start.0, "log");
-        block_on(self.store.download(&segment, File::create(&log)?))?;
-        let (all, mut indexes) = (block_on(self.store.indexes(&segment))?, Vec::new());
+        block_on(self.store.download(segment, File::create(&log)?))?;
+        let (all, mut indexes) = (block_on(self.store.indexes(segment))?, Vec::new());
         for (path, bytes) in [
             (path(segment.start.0, "index"), Some(all.offset)),
             (path(segment.start.0, "timeindex"), Some(all.time)),
@@ -94,6 +122,7 @@ impl Bucket {
         Ok(Download {
             log,
             indexes,
+            end: segment.end,
             _directory: directory,
         })
     }

@@ -3,6 +3,8 @@
 use std::io::Write;
 
 use clap::Args;
+use client::{note, terminal};
+use remote::Suffix;
 use remote::inventory::Stored;
 
 use super::bucket::{Bucket, BucketOption, by_partition, by_topic, last_upload};
@@ -23,11 +25,37 @@ pub struct Options {
 
 pub fn run(options: &Options, out: &mut dyn Write) -> ToolResult {
     let bucket = Bucket::open(&options.bucket.store_config)?;
-    let table = match &options.topic {
-        None => topics(&bucket.segments()?),
-        Some(topic) => segments(&bucket.segments_at(topic)?),
+    let mut listed = match &options.topic {
+        None => bucket.segments()?,
+        Some(topic) => Vec::from_iter(bucket.select(topic)?.into_iter().flat_map(|it| it.0)),
+    };
+    note_incomplete(&listed);
+    let table = match options.topic {
+        None => topics(&listed),
+        Some(_) => {
+            listed.retain(Stored::is_uploaded);
+            segments(&listed)
+        }
     };
     Ok(table.print(options.json, out)?)
+}
+
+/// Keys do not show whether a broker is at work on such a segment.
+fn note_incomplete(segments: &[Stored]) {
+    let is_incomplete = |it: &&Stored| {
+        Suffix::ALL
+            .iter()
+            .any(|suffix| it.object(*suffix).is_none())
+    };
+    let mut incomplete = segments.iter().filter(is_incomplete);
+    if let Some(first) = incomplete.next() {
+        note!(
+            "NOTE Segments that lack an object: {}, such as {}. `chiplog segments verify --store-config` shows whether \
+             records are missing.",
+            1 + incomplete.count(),
+            terminal::single_line(&first.stem)
+        );
+    }
 }
 
 fn topics(segments: &[Stored]) -> TextTable {
