@@ -1,7 +1,7 @@
 //! Adds the header `Content-MD5` to uploads once the bucket has asked for a checksum, as one with Object Lock does.
 //!
 //! Every such service takes that header, while older ones do not know `x-amz-checksum-*`. Other buckets get no
-//! checksum, since MD5 would cost more CPU time than the rest of an upload.
+//! checksum, which saves the CPU time of MD5.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
