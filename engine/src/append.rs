@@ -52,6 +52,9 @@ pub enum AppendOrigin {
     /// As `Coordinator`, for the marker of a transaction of version 2, which has the next epoch. With the epoch of an
     /// open transaction it is a late copy from the previous one (KIP-890).
     NextEpochMarker,
+    /// As `Coordinator`, for a record of the transaction log that ends no transaction. A full disk refuses it earlier, so
+    /// that the open transactions have space to end.
+    TransactionStart,
     /// As `Coordinator`, for records that belong to a producer's transaction: that transaction must
     /// be open here, or the guard valid.
     GuardedCoordinator(Option<VerificationGuard>),
@@ -67,7 +70,10 @@ impl AppendOrigin {
     pub(crate) fn is_coordinator(self) -> bool {
         matches!(
             self,
-            Self::Coordinator | Self::NextEpochMarker | Self::GuardedCoordinator(_)
+            Self::Coordinator
+                | Self::NextEpochMarker
+                | Self::TransactionStart
+                | Self::GuardedCoordinator(_)
         )
     }
 

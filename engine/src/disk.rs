@@ -300,6 +300,7 @@ pub(crate) fn write_at(file: &File, bytes: &[u8], position: u64) -> io::Result<(
 pub(crate) fn write_copy_at(file: &File, bytes: &[u8], position: u64) -> io::Result<()> {
     #[cfg(test)]
     fault::before_bytes(Location::caller(), file, bytes, position)
+        .and_then(|()| fault::before_copy())
         .map_err(DiskError::of("write", file))?;
     file.write_all_at(bytes, position)
         .map_err(DiskError::of("write", file))

@@ -34,7 +34,7 @@ use std::time::Duration;
 use broker_connections::CoordinatorToBrokerConnections;
 use coordinator::group::GroupType;
 use coordinator::share::store::Store;
-use coordinator::state_machine::CoordinatorStateMachine;
+use coordinator::state_machine::{CoordinatorAppend, CoordinatorStateMachine};
 pub use driver::{CoordinatorDriver, PARTITION_STATES};
 use engine::append::AppendOrigin;
 use groups::GroupCoordinator;
@@ -66,6 +66,11 @@ pub trait HostedCoordinatorStateMachine:
     fn drivers(shard: &Shard) -> &CoordinatorDriversByPartition<Self>;
 
     fn append_settings(shard: &Shard) -> CoordinatorAppendSettings;
+
+    /// The origin of an append that is in no producer's transaction.
+    fn origin_of(_append: &CoordinatorAppend) -> AppendOrigin {
+        AppendOrigin::Coordinator
+    }
 
     /// Gives the machine what it needs of the cluster's metadata, before each event.
     fn follow_metadata(&mut self, _shard: &Shard) {}

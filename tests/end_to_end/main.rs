@@ -25,6 +25,7 @@ mod fetch_sessions;
 mod fetch_wait;
 mod footprint;
 mod frozen_disk;
+mod full_disks;
 mod group_tools;
 mod groups;
 mod hostile_counts;

@@ -8,6 +8,7 @@
 //! Every node has its own port and directory, so tests can run concurrently. Tests do not sleep for
 //! a fixed time and are not retried: [`state::reach`] waits for a state.
 
+pub mod ballast;
 pub mod batch;
 pub mod certificates;
 pub mod cluster;

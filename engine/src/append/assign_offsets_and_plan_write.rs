@@ -12,6 +12,7 @@ use crate::append::write::PlannedLogWrite;
 use crate::append::write_buffers::LogWriteBuffers;
 use crate::append::{AppendError, AppendOrigin, LogAppendInfo};
 use crate::config::MessageTimestampType;
+use crate::disk::reserves::{Priority, space};
 use crate::index::entry::relative;
 use crate::index::indexing_rule::SegmentIndexer;
 use crate::index::transactions;
@@ -44,6 +45,8 @@ pub(crate) struct InFlightLogWriteState {
     pub(crate) aborted_bytes: usize,
     /// Some batches are from the leader, so their records were not checked here.
     pub(crate) has_unchecked: bool,
+    /// The lowest of its appends.
+    pub(crate) priority: Priority,
 }
 
 /// The write under construction.
@@ -152,7 +155,7 @@ impl PlannedEnd {
 
 impl LogWriteBuilder<'_> {
     fn take_all(&mut self) {
-        let mut bytes = 0;
+        let (mut bytes, of_log) = (0, Priority::of(&self.log.topic_partition.topic));
         while let Some(append) = self.log.queue.front() {
             if bytes > 0 && bytes + append.bytes.len() > self.log.config.write_bytes_max {
                 break;
@@ -164,6 +167,15 @@ impl LogWriteBuilder<'_> {
             if rolls && !self.in_flight.batches.is_empty() {
                 break;
             }
+            let priority = priority_of(append, of_log);
+            // A marker must not be refused together with records.
+            if bytes > 0 && priority != self.in_flight.priority && space::is_full(self.log.disk()) {
+                break;
+            }
+            self.in_flight.priority = match bytes {
+                0 => priority,
+                _ => priority.min(self.in_flight.priority),
+            };
             let append = self.log.queue.pop().expect("the queue has a front");
             let token = append.token;
             let outcome = match self.log.health.failure() {
@@ -287,6 +299,7 @@ impl LogWriteBuilder<'_> {
                 ProducerEpochSequenceCheckMode::Client
             }
             AppendOrigin::Coordinator
+            | AppendOrigin::TransactionStart
             | AppendOrigin::GuardedCoordinator(_)
             | AppendOrigin::Raft => ProducerEpochSequenceCheckMode::Coordinator,
             AppendOrigin::NextEpochMarker => ProducerEpochSequenceCheckMode::NextEpochMarker,
@@ -477,5 +490,15 @@ impl LogWriteBuilder<'_> {
             offset_entries: 0,
             time_entries: 0,
         };
+    }
+}
+
+fn priority_of(append: &QueuedAppend, of_log: Priority) -> Priority {
+    if append.origin == AppendOrigin::TransactionStart {
+        Priority::Coordinator
+    } else if append.batches().all(|it| it.end.is_some()) {
+        of_log.max(Priority::TransactionEnd)
+    } else {
+        of_log
     }
 }

@@ -122,6 +122,7 @@ impl PlannedLogWrite {
             ),
         };
         Self {
+            priority: in_flight.priority,
             epochs,
             roll,
             aborted: in_flight.aborted(log).map(Box::new),
@@ -135,11 +136,11 @@ impl PlannedLogWrite {
         }
     }
 
-    /// One that changes nothing but the active segment's file.
+    /// One that changes nothing but the active segment's file, and adds no batches.
     pub(super) fn of_file(log: &Log, write: FileWrite) -> Self {
         Self {
             directory: log.directory.clone(),
-            priority: Priority::of(&log.topic_partition.topic),
+            priority: Priority::Records,
             epochs: None,
             roll: None,
             write,
@@ -270,7 +271,7 @@ impl Caller {
             // As after a failure, the cut frees the blocks that the file has reserved.
             _ if let Err(error) = space::require(write.file.disk(), priority) => Err(error),
             // Only blocking calls get blocks of the reserve.
-            Self::Shard(on) if priority == Priority::Metadata && space::is_full(on) => {
+            Self::Shard(on) if priority > Priority::Coordinator && space::is_full(on) => {
                 let (file, position) = (write.file.clone(), write.position);
                 Box::pin(self.call(DiskCallKind::Write, move || {
                     write_blocking(&file, &pieces, position)

@@ -33,6 +33,8 @@ pub(crate) struct CompactionRecordRetentionRules {
     pub(crate) producers: HashMap<ProducerId, ProducerLastRecord>,
     pub(crate) now: TimestampMs,
     pub(crate) delete_retention_ms: i64,
+    /// Earlier segments were left as they are, and may have values that the tombstones delete.
+    pub(crate) keeps_tombstones: bool,
 }
 
 /// What to keep of a batch.
@@ -80,7 +82,7 @@ impl CompactionRecordRetentionRules {
         for record in records.clone() {
             let record = record.map_err(damaged)?;
             let stays = header.attributes.is_control() || self.stays(header, &record);
-            tombstones |= stays && record.value.is_none();
+            tombstones |= stays && record.value.is_none() && !self.keeps_tombstones;
             stay.push(stays);
         }
         if !stay.contains(&true) {
@@ -140,7 +142,8 @@ impl CompactionRecordRetentionRules {
             return false;
         };
         let is_over = header.delete_horizon().is_some_and(|at| at <= self.now);
-        self.is_newest(key, record.offset) && (record.value.is_some() || !is_over)
+        self.is_newest(key, record.offset)
+            && (record.value.is_some() || !is_over || self.keeps_tombstones)
     }
 
     /// Whether an offset is above those that the key map covers.

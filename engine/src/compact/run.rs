@@ -3,6 +3,9 @@
 //!
 //! Blocking. First the keys of the dirty part are read, as many as fit into the key map; then every
 //! segment up to that point is rewritten, including the clean ones.
+//!
+//! A group whose replacement does not fit on the disk is left as it is, since later ones may shrink and free space. The
+//! compaction then keeps the tombstones, and fails at its end, so that it is repeated.
 
 use super::batch_list;
 use super::damaged;
@@ -19,6 +22,7 @@ use super::transactions::{CleanerTransactionTracker, LogAbortedTransactions};
 use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
 use crate::config::LogConfig;
 use crate::disk;
+use crate::disk::reserves::space;
 use crate::index::transactions::TxnIndexEntry;
 use crate::log::Log;
 use crate::read::batch_walk::BatchLocation;
@@ -53,7 +57,7 @@ pub struct CompactionResources {
 pub struct LogCompactionRun {
     directory: Arc<Path>,
     config: Arc<LogConfig>,
-    /// All segments below the first uncleanable one.
+    /// The segments below the first uncleanable one that are not done.
     segments: Vec<Arc<SealedSegment>>,
     cleanable: CleanableRange,
     /// The rest of the log. Its indexes list aborted transactions that began earlier.
@@ -78,6 +82,8 @@ struct CompactionRewritePhaseState {
     /// Segments modified after this time keep their tombstones of formats 0 and 1.
     old_horizon: TimestampMs,
     kept: batch_list::Writer,
+    /// Why a group was left as it is.
+    shortage: Option<io::Error>,
 }
 
 /// The result of a step.
@@ -157,13 +163,17 @@ impl LogCompactionRun {
             Some(work) => work,
             None => self.prepare()?,
         };
-        let Some(group) = work.groups.pop_front() else {
-            work.kept.finish()?;
-            return Ok(CompactionStepResult::Finished(self.cleaned));
-        };
-        let cleaned = self.clean_group(group, &mut work)?;
-        self.work = Some(work);
-        Ok(CompactionStepResult::Group(cleaned))
+        while let Some(group) = work.groups.pop_front() {
+            // Their open files would keep the space of replaced segments.
+            self.segments.drain(..group.len());
+            if let Some(cleaned) = self.clean_group(group, &mut work)? {
+                self.work = Some(work);
+                return Ok(CompactionStepResult::Group(cleaned));
+            }
+        }
+        work.shortage.map_or(Ok(()), Err)?;
+        work.kept.finish()?;
+        Ok(CompactionStepResult::Finished(self.cleaned))
     }
 
     fn prepare(&mut self) -> io::Result<CompactionRewritePhaseState> {
@@ -187,11 +197,13 @@ impl LogCompactionRun {
                 producers: std::mem::take(&mut self.producers),
                 now: self.now,
                 delete_retention_ms: config.delete_retention_ms,
+                keeps_tombstones: false,
             },
             aborted,
             transactions: CleanerTransactionTracker::default(),
             groups: groups.into(),
             kept: batch_list::Writer::begin(&self.directory, self.cleaned.end)?,
+            shortage: None,
         })
     }
 
@@ -256,26 +268,37 @@ impl LogCompactionRun {
         &mut self,
         group: Vec<Arc<SealedSegment>>,
         work: &mut CompactionRewritePhaseState,
-    ) -> io::Result<CleanedSegmentGroup> {
+    ) -> io::Result<Option<CleanedSegmentGroup>> {
         let base = group[0].base_offset;
-        let new = self
-            .rewrite_group(&group, work)
-            .inspect_err(|_| remove_unfinished(&self.directory, base))?;
-        self.cleaned.kept_bytes += u64::from(new.lengths.log.0);
-        Ok(CleanedSegmentGroup { old: group, new })
+        let rewritten = self.rewrite_group(&group, work);
+        if !matches!(rewritten, Ok(Ok(_))) {
+            remove_unfinished(&self.directory, base);
+        }
+        match rewritten? {
+            Ok(new) => {
+                self.cleaned.kept_bytes += u64::from(new.lengths.log.0);
+                Ok(Some(CleanedSegmentGroup { old: group, new }))
+            }
+            Err(error) if space::is_lacking(&error) => {
+                (work.shortage, work.rules.keeps_tombstones) = (Some(error), true);
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
     }
 
+    /// After the inner error all batches of the group were read, so the transactions are known for the next one.
     fn rewrite_group(
         &mut self,
         group: &[Arc<SealedSegment>],
         work: &mut CompactionRewritePhaseState,
-    ) -> io::Result<CleanedSegment> {
-        let mut out = CleanedSegmentWriter::begin(
+    ) -> io::Result<io::Result<CleanedSegment>> {
+        let mut out = Ok(CleanedSegmentWriter::begin(
             self.directory.clone(),
             group[0].base_offset,
             self.config.index_interval_bytes,
             self.limits.io_buffer_bytes / 2,
-        )?;
+        )?);
         let mut stay_aborted = Vec::new();
         let mut scratch = std::mem::take(&mut self.scratch);
         let (rules, transactions) = (&work.rules, &mut work.transactions);
@@ -288,7 +311,7 @@ impl LogCompactionRun {
             transactions.expect(work.aborted.within(base, base, below));
             let mut kept_bytes = 0;
             let changed = segment.open_blocking(SegmentFileKind::Log, modified)?;
-            let tombstones = match changed > work.old_horizon {
+            let tombstones = match changed > work.old_horizon || rules.keeps_tombstones {
                 true => CompactionKeepOrRemoveTombstones::Keep,
                 false => CompactionKeepOrRemoveTombstones::Remove,
             };
@@ -308,7 +331,14 @@ impl LogCompactionRun {
                     CompactionBatchFilterOutcome::Rewritten(bytes) => bytes,
                 };
                 kept_bytes += bytes.len();
-                out.append(bytes)?;
+                match out.as_mut().map(|it| it.append(bytes)) {
+                    Ok(Err(error)) if space::is_lacking(&error) => {
+                        out = Err(error);
+                        remove_unfinished(&self.directory, group[0].base_offset);
+                    }
+                    Ok(appended) => appended?,
+                    Err(_) => {}
+                }
                 work.kept.add(group[0].base_offset, bytes);
                 Ok(true)
             })?;
@@ -316,12 +346,16 @@ impl LogCompactionRun {
             self.cleaned.read_bytes += u64::from(segment.end.0);
         }
         self.scratch = scratch;
-        work.kept.end_section(group[0].base_offset)?;
         let last = group.last().expect("a group has segments");
         let modified = last.open_blocking(SegmentFileKind::Log, |path| {
             disk::metadata(path)?.modified()
         })?;
-        out.finish(&stay_aborted, modified)
+        Ok(out.and_then(|out| {
+            if work.shortage.is_none() {
+                work.kept.end_section(group[0].base_offset)?;
+            }
+            out.finish(&stay_aborted, modified)
+        }))
     }
 
     /// Segments modified after this time keep their tombstones of formats 0 and 1.

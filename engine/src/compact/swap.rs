@@ -8,6 +8,7 @@
 use super::rewrite::{CleanedSegment, remove_unfinished};
 use super::run::CleanedSegmentGroup;
 use crate::disk;
+use crate::disk::reserves::space;
 use crate::log::Log;
 use crate::segment::file_name::{SegmentFileKind, SegmentFileStage, path_at_stage};
 use crate::segment::removal;
@@ -59,7 +60,11 @@ impl Log {
             old,
             new,
             index_interval_bytes: self.config.index_interval_bytes,
-            delete_delay_ms: self.config.file_delete_delay_ms,
+            // The next group needs the space.
+            delete_delay_ms: match space::is_full(self.disk()) {
+                true => 0,
+                false => self.config.file_delete_delay_ms,
+            },
         })
     }
 

@@ -76,12 +76,26 @@ thread_local! {
     static COLD: Cell<bool> = const { Cell::new(false) };
     static BEFORE_RENAME: Cell<Option<Box<dyn FnOnce()>>> = const { Cell::new(None) };
     static UNFLUSHED_FULL: Cell<bool> = const { Cell::new(false) };
+    static COPIES_THAT_FIT: Cell<Option<u32>> = const { Cell::new(None) };
     static WATCHED: RefCell<Option<DiskFaultInjectorState>> = const { RefCell::new(None) };
 }
 
 /// Makes the next write of this thread fail.
 pub(crate) fn inject(fault: InjectedDiskWriteFault) {
     WRITE.set(Some(fault));
+}
+
+/// Makes one `write_copy_at` of this thread lack space, after `count` others.
+pub(crate) fn fail_copy_after(count: u32) {
+    COPIES_THAT_FIT.set(Some(count));
+}
+
+/// Called before a `write_copy_at`.
+pub(crate) fn before_copy() -> io::Result<()> {
+    match COPIES_THAT_FIT.replace(COPIES_THAT_FIT.get().and_then(|it| it.checked_sub(1))) {
+        Some(0) => Err(rustix::io::Errno::NOSPC.into()),
+        _ => Ok(()),
+    }
 }
 
 /// Makes the page cache appear empty to this thread, or not.

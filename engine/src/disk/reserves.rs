@@ -8,7 +8,7 @@ pub mod space;
 
 use crate::disk::error::{DiskError, errno};
 use protocol::topic_name::{
-    CLUSTER_METADATA, CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE,
+    CLUSTER_METADATA, CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE, TRANSACTION_STATE,
 };
 use rustix::io::Errno;
 use std::cell::Cell;
@@ -25,12 +25,17 @@ thread_local! {
     static IS_ESSENTIAL: Cell<bool> = const { Cell::new(false) };
 }
 
-/// What a log gets of the reserves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What a write gets of the reserves. Earlier ones are refused first, so that they leave space to those that free some.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
+    #[default]
     Records,
     /// Consumers need their groups to go on reading.
     Coordinator,
+    /// An open transaction holds back uploads and compaction. Followers of the transaction log get this for all its records.
+    TransactionEnd,
+    /// A segment leaves the disk only when its upload is recorded.
+    RemoteMetadata,
     Metadata,
 }
 
@@ -38,7 +43,9 @@ impl Priority {
     pub(crate) fn of(topic: &str) -> Self {
         match topic {
             CLUSTER_METADATA => Self::Metadata,
-            CONSUMER_OFFSETS | SHARE_GROUP_STATE | TRANSACTION_STATE => Self::Coordinator,
+            REMOTE_LOG_METADATA => Self::RemoteMetadata,
+            TRANSACTION_STATE => Self::TransactionEnd,
+            CONSUMER_OFFSETS | SHARE_GROUP_STATE => Self::Coordinator,
             _ => Self::Records,
         }
     }

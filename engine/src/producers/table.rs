@@ -245,6 +245,7 @@ impl ProducerStateTable {
             AppendOrigin::VerifiedClient
             | AppendOrigin::Coordinator
             | AppendOrigin::NextEpochMarker
+            | AppendOrigin::TransactionStart
             | AppendOrigin::Leader
             | AppendOrigin::Raft => true,
         };

@@ -273,6 +273,57 @@ fn the_newest_committed_record_of_each_key_is_kept() {
 }
 
 #[test]
+fn groups_that_do_not_fit_are_passed_over_without_bringing_values_back() {
+    let values = |log: &Log| {
+        let mut values = newest(&committed(log));
+        values.retain(|_, it| it.value.is_some());
+        values
+    };
+    let mut shrunk = 0;
+    for seed in seeds() {
+        let (rng, dir) = (&mut Rng(seed), compacted());
+        let mut log = dir.open(Shutdown::Closed);
+        random_history(rng, &mut log, 100);
+        let (expected, bytes) = (values(&log), log.size_bytes());
+        // Each day the horizons of the day before have passed.
+        for day in 0..4 {
+            let segment = log.segments.sealed[0].clone();
+            let check = log.check_dirty(log.log_end).unwrap();
+            let now = TimestampMs(NOW.0 + day * DAY_MS);
+            let cleanable = check.run_blocking(now).unwrap().unwrap();
+            let limits = CompactionResources {
+                io_buffer_bytes: 128,
+                ..limits()
+            };
+            let mut compaction = log.start_compaction(cleanable, limits, now).unwrap();
+            // The first is the head of the list of batches.
+            fault::fail_copy_after(1);
+            let error = loop {
+                match compaction.step_blocking() {
+                    Ok(CompactionStepResult::Group(group)) => {
+                        let swap = log.start_swap(group).unwrap();
+                        replace(&mut log, swap).unwrap();
+                    }
+                    Ok(CompactionStepResult::Finished(_)) => panic!("seed {seed}: it is repeated"),
+                    Err(error) => break error,
+                }
+            };
+            assert_eq!(
+                log.fail_compaction(&error),
+                CompactionFailureRetryability::Shortage
+            );
+            assert!(Arc::ptr_eq(&segment, &log.segments.sealed[0]));
+            assert_eq!(values(&log), expected, "seed {seed}");
+            verify_indexes(&dir.directory);
+        }
+        shrunk += usize::from(log.size_bytes() < bytes / 2);
+        compact(&mut log, NOW.0 + 4 * DAY_MS).unwrap();
+        assert_eq!(values(&log), expected, "seed {seed}");
+    }
+    assert!(shrunk > 0, "later groups are compacted");
+}
+
+#[test]
 fn sequence_numbers_survive_compaction_and_replay() {
     let dir = compacted();
     let mut log = dir.open(Shutdown::Closed);

@@ -40,6 +40,7 @@ mod transactional_ids;
 mod tests;
 
 pub use describe::ListTransactionsFilter;
+pub use record::starts_transaction;
 pub use state::TransactionState;
 pub use summary::OpenTransactionCountAndAge;
 pub use transactional_ids::TransactionCoordinator;

@@ -390,7 +390,7 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorDriver<C> {
             }
             CoordinatorAction::Append(append) => match append.producer {
                 Some(_) => self.append(&append, origin),
-                None => self.append(&append, AppendOrigin::Coordinator),
+                None => self.append(&append, C::origin_of(&append)),
             },
             CoordinatorAction::Effect(effect) => C::carry_out(self, effect),
         }

@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use controller::image::TRANSACTION_VERSION;
+use coordinator::state_machine::CoordinatorAppend;
 pub use coordinator::transaction::TransactionCoordinator as Transactions;
 use coordinator::transaction::{
     TransactionVersion, TxnCoordinatorEffect, TxnCoordinatorRequest, TxnCoordinatorResponse,
-    TxnCoordinatorSettings, TxnTopicPartition,
+    TxnCoordinatorSettings, TxnTopicPartition, starts_transaction,
 };
+use engine::append::AppendOrigin;
 use protocol::batch::Compression;
 use protocol::error::ErrorCode;
 use protocol::topic_name::TRANSACTION_STATE;
@@ -54,6 +56,13 @@ impl HostedCoordinatorStateMachine for Transactions {
         CoordinatorAppendSettings {
             timeout: shard.config.request_timeout,
             compression: Compression::None,
+        }
+    }
+
+    fn origin_of(append: &CoordinatorAppend) -> AppendOrigin {
+        match append.records.iter().any(starts_transaction) {
+            true => AppendOrigin::TransactionStart,
+            false => AppendOrigin::Coordinator,
         }
     }
 

@@ -36,7 +36,9 @@ pub fn allow(purpose: Use) -> bool {
 pub(crate) fn require_for_log(topic: &str) -> io::Result<()> {
     let purpose = match Priority::of(topic) {
         Priority::Records => Use::Segment,
-        Priority::Coordinator => Use::Connection,
+        Priority::Coordinator | Priority::TransactionEnd | Priority::RemoteMetadata => {
+            Use::Connection
+        }
         Priority::Metadata => return Ok(()),
     };
     open_files::of_process()

@@ -1,7 +1,8 @@
 //! The reserve of each file system: the blocks of a file without a name, which other programs cannot take either.
 //!
 //! A disk is full when little else is free, or a call has lacked space. It then takes no records. Half of the reserve is
-//! released for groups and transactions, and the rest in steps, to blocking calls that fail without it.
+//! released for groups and transactions, and the rest in steps, to blocking calls that fail without it. Among those are the
+//! writes without which no space can be freed.
 
 use super::Priority;
 use crate::directory::space::DiskSpace;
@@ -12,7 +13,7 @@ use ring::file::File;
 use rustix::io::Errno;
 use std::io;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 const STEP_BYTES: u64 = 128 << 10;
@@ -24,8 +25,8 @@ static IS_ANY_FULL: AtomicBool = AtomicBool::new(false);
 struct Reserve {
     disk: MountedFileSystem,
     is_full: AtomicBool,
-    /// The half for groups and transactions is used up too.
-    is_exhausted: AtomicBool,
+    /// The free space with the reserved blocks, in eighths of the whole reserve.
+    free_eighths: AtomicU64,
     /// Locked during blocking calls.
     blocks: Mutex<Blocks>,
 }
@@ -61,10 +62,7 @@ pub fn check(disk: MountedFileSystem, directory: &Path) -> io::Result<bool> {
     blocks.create_in(directory);
     // Not every file system can reserve blocks, and a quota does not show in the free space.
     let is_full = blocks.resize(kept).is_err_and(|it| is_lacking(&it)) || free < needed;
-    reserve.is_exhausted.store(
-        free.saturating_sub(blocks.bytes) < whole / 8,
-        Ordering::Relaxed,
-    );
+    reserve.set_free(free, whole);
     reserve.set_full(is_full);
     Ok(is_full)
 }
@@ -74,15 +72,16 @@ pub(crate) fn is_full(disk: MountedFileSystem) -> bool {
         && find(disk).is_some_and(|it| it.is_full.load(Ordering::Relaxed))
 }
 
-/// Fails if a log of this priority may take no more space.
+/// Fails if a write of this priority may take no more space.
 pub(crate) fn require(disk: MountedFileSystem, priority: Priority) -> io::Result<()> {
+    let has_less_than =
+        |eighths| find(disk).is_some_and(|it| it.free_eighths.load(Ordering::Relaxed) < eighths);
     let is_refused = is_full(disk)
         && match priority {
             Priority::Records => true,
-            Priority::Coordinator => {
-                find(disk).is_some_and(|it| it.is_exhausted.load(Ordering::Relaxed))
-            }
-            Priority::Metadata => false,
+            Priority::Coordinator => has_less_than(5),
+            Priority::TransactionEnd => has_less_than(3),
+            Priority::RemoteMetadata | Priority::Metadata => false,
         };
     match is_refused {
         true => Err(Errno::NOSPC.into()),
@@ -90,7 +89,7 @@ pub(crate) fn require(disk: MountedFileSystem, priority: Priority) -> io::Result
     }
 }
 
-pub(super) fn is_lacking(error: &io::Error) -> bool {
+pub(crate) fn is_lacking(error: &io::Error) -> bool {
     matches!(errno(error), Some(Errno::NOSPC | Errno::DQUOT))
 }
 
@@ -107,8 +106,8 @@ pub(super) fn release_some(path: &Path, priority: Priority) -> bool {
         return false;
     };
     reserve.set_full(true);
-    reserve.is_exhausted.store(true, Ordering::Relaxed);
     let mut blocks = reserve.blocks.lock().expect("lock poisoned");
+    reserve.set_free(blocks.bytes, blocks.whole_bytes);
     let kept_min = if priority == Priority::Metadata {
         0
     } else {
@@ -133,7 +132,7 @@ fn find_or_add(disk: MountedFileSystem) -> Arc<Reserve> {
         all.push(Arc::new(Reserve {
             disk,
             is_full: AtomicBool::new(false),
-            is_exhausted: AtomicBool::new(false),
+            free_eighths: AtomicU64::new(u64::MAX),
             blocks: Mutex::default(),
         }));
     }
@@ -141,6 +140,11 @@ fn find_or_add(disk: MountedFileSystem) -> Arc<Reserve> {
 }
 
 impl Reserve {
+    fn set_free(&self, bytes: u64, whole_bytes: u64) {
+        let eighths = bytes / (whole_bytes / 8).max(1);
+        self.free_eighths.store(eighths, Ordering::Relaxed);
+    }
+
     fn set_full(&self, is_full: bool) {
         let all = RESERVES.lock().expect("lock poisoned");
         self.is_full.store(is_full, Ordering::Relaxed);

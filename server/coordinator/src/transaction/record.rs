@@ -74,6 +74,17 @@ pub(super) fn tombstone(id: &str) -> CoordinatorRecord {
     }
 }
 
+/// Whether a record of the coordinator prepares, begins or extends a transaction.
+pub fn starts_transaction(record: &CoordinatorRecord) -> bool {
+    /// After the version, the producer's id and epoch, and the timeout.
+    const STATE_POSITION: usize = 2 + 8 + 2 + 4;
+    let id = record.value.as_ref().and_then(|it| it.get(STATE_POSITION));
+    matches!(
+        id.and_then(|it| TransactionState::of_id(*it as i8)),
+        Some(TransactionState::Empty | TransactionState::Ongoing)
+    )
+}
+
 fn key(id: &str) -> Vec<u8> {
     let transactional_id = Cow::Borrowed(id);
     let key = TransactionLogKey { transactional_id };
