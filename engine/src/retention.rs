@@ -7,8 +7,9 @@
 //! pending rename of their files. If the active segment has expired too, the caller closes it first
 //! ([`Log::start_roll`]).
 //!
-//! A log that is copied to a remote store has the limits `local.retention.*` instead. Its segments go only when the
-//! store has them, and the log start stays. An active segment over the limit is only closed, so that it can be copied.
+//! A log that is copied to a remote store also has the limits `local.retention.*`. By those its segments go only when the
+//! store has them, and the log start stays. An active segment over them is only closed, so that it can be copied.
+//! The limits of the whole log need no copy, so they free the disk while the store is down.
 
 use crate::config::LogConfig;
 use crate::directory::partition_files::EPOCHS;
@@ -39,6 +40,8 @@ pub struct PlannedLogRetentionCheck {
     high_watermark: Offset,
     tiered_end: Option<Offset>,
     has_ended_tiering: bool,
+    /// Records before the first segment may be in the store. Their age is not known here.
+    may_have_remote_part: bool,
     directory: Arc<Path>,
     config: Arc<LogConfig>,
     partition: TopicPartition,
@@ -64,9 +67,20 @@ struct ActiveSegmentRetentionView {
 pub struct ExpiredSegmentRange {
     /// All segments that end at or before this offset.
     before: Offset,
+    /// Up to here they leave the log, and the later ones only the disk.
+    log_start: Offset,
     with_active: bool,
-    /// They have exceeded only the local limits.
+    /// The log is copied to a remote store.
     is_local: bool,
+}
+
+/// Whose limit a segment is compared with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Scope {
+    /// `retention.*`
+    Log,
+    /// `local.retention.*`
+    Disk,
 }
 
 /// Segments removed from the log, whose files must be renamed.
@@ -110,6 +124,8 @@ impl Log {
             high_watermark,
             tiered_end: self.tiered_end,
             has_ended_tiering: self.was_tiered && self.config.tiering.is_none(),
+            may_have_remote_part: self.config.copying().is_some()
+                && (self.has_remote_part() || self.is_start_in_doubt()),
             directory: self.directory.clone(),
             config: self.config.clone(),
             partition: self.topic_partition.clone(),
@@ -133,7 +149,8 @@ impl Log {
         expired: ExpiredSegmentRange,
     ) -> Option<SegmentsPendingDeletion> {
         let is_local = self.config.copying().is_some();
-        let is_tiered = Some(expired.before) <= self.tiered_end.max(Some(self.log_start));
+        let log_start = expired.log_start.max(self.log_start);
+        let is_tiered = Some(expired.before) <= self.tiered_end.max(Some(log_start));
         if is_local != expired.is_local || (is_local && !is_tiered) {
             return None; // The log has changed since the check.
         }
@@ -149,6 +166,7 @@ impl Log {
         self.flush.unsynced.retain(|s| !is_gone(s.base_offset));
         self.snapshots.offsets.retain(|at| !is_gone(*at));
         let first = self.segments.first_base();
+        self.advance_log_start(log_start.min(first));
         if is_local && first > self.log_start {
             tracing::info!(
                 partition = %self.topic_partition, segments = count, local_start = %first,
@@ -177,33 +195,42 @@ impl PlannedLogRetentionCheck {
         if self.has_ended_tiering {
             remote_part::unmark(&self.directory)?;
         }
-        let mut count = self.while_deletable(0, |at| Ok(self.is_below_start(at)))?;
+        let mut count = self.while_deletable(0, Scope::Log, |at| Ok(self.is_below_start(at)))?;
         let (config, local) = (&self.config, self.config.copying());
         if config.cleanup.delete {
-            let bytes_max = local.map_or(config.retention_bytes_max, |it| {
-                it.local_retention_bytes_max
-            });
-            let age_ms_max = local.map_or(config.retention_ms_max, |it| it.local_retention_ms_max);
-            count = self.exceeding_size(count, bytes_max)?;
-            count = self.exceeding_age(count, age_ms_max, now)?;
+            count = self.exceeding_size(count, Scope::Log, config.retention_bytes_max)?;
+            // Earlier records can have later timestamps. The leader raises the log start past those that have expired.
+            if count > 0 || !self.may_have_remote_part {
+                count = self.exceeding_age(count, Scope::Log, config.retention_ms_max, now)?;
+            }
+        }
+        let log_start = count
+            .checked_sub(1)
+            .map_or(self.log_start, |at| self.end_of(at));
+        let mut before = log_start;
+        if let Some(local) = local.filter(|_| config.cleanup.delete) {
+            let expired = count;
+            count = self.exceeding_size(count, Scope::Disk, local.local_retention_bytes_max)?;
+            count = self.exceeding_age(count, Scope::Disk, local.local_retention_ms_max, now)?;
+            if count > expired {
+                before = self.prepare_local_start(count.min(self.sealed.len()), log_start)?;
+            }
         }
         if count == 0 {
             return Ok(None);
         }
         Ok(Some(ExpiredSegmentRange {
-            before: match local {
-                Some(_) => self.prepare_local_start(count.min(self.sealed.len()))?,
-                None => self.end_of(count - 1),
-            },
+            before,
+            log_start,
             with_active: count > self.sealed.len(),
             is_local: local.is_some(),
         }))
     }
 
     /// Makes durable what cannot be rebuilt without the first `count` segments, and returns their end.
-    fn prepare_local_start(&self, count: usize) -> io::Result<Offset> {
+    fn prepare_local_start(&self, count: usize, log_start: Offset) -> io::Result<Offset> {
         let (start, directory) = (self.base_of(count), &self.directory);
-        if count == 0 || start <= self.log_start {
+        if count == 0 || start <= log_start.max(self.log_start) {
             return Ok(start);
         }
         let sync = |path: &Path| disk::sync_all(&disk::open_to_read(path)?);
@@ -224,16 +251,19 @@ impl PlannedLogRetentionCheck {
 
     /// Whether a closed segment has records that are only on this disk, and are going to be copied.
     fn awaits_copy(&self, at: usize) -> bool {
-        self.config.copying().is_some()
-            && at < self.sealed.len()
-            && Some(self.end_of(at)) > self.tiered_end.max(Some(self.log_start))
+        at < self.sealed.len() && Some(self.end_of(at)) > self.tiered_end.max(Some(self.log_start))
     }
 
     fn is_below_start(&self, at: usize) -> bool {
         at < self.sealed.len() && self.end_of(at) <= self.log_start
     }
 
-    fn exceeding_size(&self, from: usize, bytes_max: Option<u64>) -> io::Result<usize> {
+    fn exceeding_size(
+        &self,
+        from: usize,
+        scope: Scope,
+        bytes_max: Option<u64>,
+    ) -> io::Result<usize> {
         let Some(bytes_max) = bytes_max else {
             return Ok(from);
         };
@@ -241,7 +271,7 @@ impl PlannedLogRetentionCheck {
         let Some(mut excess) = total.checked_sub(bytes_max) else {
             return Ok(from);
         };
-        self.while_deletable(from, |at| {
+        self.while_deletable(from, scope, |at| {
             let left = excess.checked_sub(self.bytes(at));
             excess = left.unwrap_or(excess);
             Ok(left.is_some())
@@ -251,16 +281,17 @@ impl PlannedLogRetentionCheck {
     fn exceeding_age(
         &self,
         from: usize,
+        scope: Scope,
         age_ms_max: Option<i64>,
         now: TimestampMs,
     ) -> io::Result<usize> {
         let Some(age_ms_max) = age_ms_max else {
             return Ok(from);
         };
-        self.while_deletable(from, |at| {
+        self.while_deletable(from, scope, |at| {
             let newest = self.largest_timestamp_blocking(at)?;
             let kept_since = TimestampMs(now.0.saturating_sub(age_ms_max));
-            if self.config.copying().is_some() {
+            if scope == Scope::Disk {
                 // No record is lost, so a wrong timestamp need not fill the disk.
                 let closed_at = self.sealed.get(at).and_then(|it| it.closed_at);
                 return Ok(closed_at.filter(|_| newest > now).unwrap_or(newest) < kept_since);
@@ -299,6 +330,7 @@ impl PlannedLogRetentionCheck {
     fn while_deletable(
         &self,
         from: usize,
+        scope: Scope,
         mut wanted: impl FnMut(usize) -> io::Result<bool>,
     ) -> io::Result<usize> {
         let mut at = from;
@@ -306,7 +338,7 @@ impl PlannedLogRetentionCheck {
             let last_and_empty = at == self.sealed.len() && self.active.bytes == 0;
             if self.end_of(at) > self.high_watermark
                 || last_and_empty
-                || self.awaits_copy(at)
+                || (scope == Scope::Disk && self.awaits_copy(at))
                 || !wanted(at)?
             {
                 break;

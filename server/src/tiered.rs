@@ -161,6 +161,8 @@ fn begin_round(shard: &Rc<Shard>, partition: &Rc<Partition>) {
     update_tiered_end(shard, partition);
     if leads(shard, partition) {
         report_lost_tiering(shard, partition);
+        // The disks are freed by the log start, which must not wait in the queue for a store that is down.
+        expire::apply_retention(shard, partition);
         let uploads_max = remote(shard).store.statistics().uploads_max as usize;
         queue::push(
             shard,

@@ -163,7 +163,6 @@ fn an_old_active_segment_is_closed_and_waits_for_its_copy() {
     });
     log.set_config(Arc::new(LogConfig {
         tiering,
-        retention_ms_max: Some(1),
         ..config()
     }));
     for (tiered_end, bases) in [(30, &[30, 40][..]), (30, &[30, 40]), (40, &[40])] {
@@ -179,7 +178,32 @@ fn an_old_active_segment_is_closed_and_waits_for_its_copy() {
 }
 
 #[test]
-fn the_log_start_rises_only_without_copying() {
+fn the_limits_of_the_whole_log_need_no_copy() {
+    let (test, mut log) = tiered_to(10);
+    let limited = |log: &mut Log, retention_ms_max, retention_bytes_max| {
+        log.set_config(Arc::new(LogConfig {
+            retention_ms_max,
+            retention_bytes_max,
+            ..config()
+        }));
+        expire(log, TimestampMs(NOW.0 + 100)).unwrap();
+        bounds(log)
+    };
+    // The records in the store may be younger.
+    assert_eq!(limited(&mut log, Some(75), None), [0, 10, 40]);
+    log.advance_log_start(Offset(10));
+    assert_eq!(limited(&mut log, Some(75), None), [20, 20, 40]);
+    assert_eq!(limited(&mut log, Some(1), None), [40, 40, 40]);
+    assert_eq!(test.bases(), [40]);
+
+    let (_test, mut log) = tiered_to(10);
+    let bytes = log.untiered(Offset(20)).bytes;
+    assert_eq!(limited(&mut log, None, Some(bytes + 1)), [0, 10, 40]);
+    assert_eq!(limited(&mut log, None, Some(bytes)), [20, 20, 40]);
+}
+
+#[test]
+fn local_limits_never_raise_the_log_start() {
     let (_test, mut log) = tiered_to(10);
     log.set_tiered_end(Some(Offset(30)));
     let check = log.check_retention(Offset(40)).unwrap();

@@ -96,8 +96,10 @@ async fn copy(shard: &Rc<Shard>, partition: &Partition, plan: PlannedCopy) -> Re
         .disk()
         .offload(DiskCallKind::Read, move || plan.run())
         .await?;
-    let source = local.source.clone();
-    let is_needed = || may_copy(shard, partition) && source.is_intact();
+    let (source, end) = (local.source.clone(), local.end);
+    // The upload of an expired segment would keep its file on the disk.
+    let is_retained = || partition.log().is_ok_and(|it| it.log_start_offset() < end);
+    let is_needed = || may_copy(shard, partition) && source.is_intact() && is_retained();
     let segment = begin(shard, partition, &local).await?;
 
     remote.change_status(key, |it| it.uploading_since = Some(clock::now_ms()));

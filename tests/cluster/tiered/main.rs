@@ -3,6 +3,7 @@
 mod backups;
 mod deleted_topics;
 mod elections;
+mod full_disks;
 mod kills;
 mod long;
 mod metadata;
