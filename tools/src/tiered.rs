@@ -11,6 +11,7 @@ mod observe;
 mod rebuild_metadata;
 mod restore;
 mod restore_plan;
+mod switches;
 
 use std::process::ExitCode;
 

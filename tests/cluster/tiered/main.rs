@@ -8,6 +8,7 @@ mod kills;
 mod long;
 mod metadata;
 mod outages;
+mod partial_restores;
 mod reads;
 mod repair;
 mod replicas;

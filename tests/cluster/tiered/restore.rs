@@ -13,9 +13,10 @@ use crate::elections::elect_uncleanly;
 use crate::tools::{check, remove_segment};
 
 const PREFIX: &str = "rsm.config.key.prefix";
-const EXECUTE: &str = "--execute --config segment.bytes=1048576 --config local.retention.bytes=1";
+pub const EXECUTE: &str =
+    "--execute --config segment.bytes=1048576 --config local.retention.bytes=1";
 
-fn restore(node: &Node, store: &Store, options: &str) -> ToolOutput {
+pub fn restore(node: &Node, store: &Store, options: &str) -> ToolOutput {
     tiered::run(
         node,
         &format!(
@@ -43,7 +44,7 @@ fn tier(log: &mut Log, node: &Node, segments: usize) {
     log.batches.retain(|it| it.offset < end);
 }
 
-fn lost_topic(store: &Store, segments: usize) -> Log {
+pub fn lost_topic(store: &Store, segments: usize) -> Log {
     let node = tiered::node(store);
     let mut log = Log::create(&node, "t");
     tier(&mut log, &node, segments);
@@ -51,7 +52,7 @@ fn lost_topic(store: &Store, segments: usize) -> Log {
 }
 
 #[track_caller]
-fn assert_refused(output: &ToolOutput, reason: &str) {
+pub fn assert_refused(output: &ToolOutput, reason: &str) {
     assert!(
         output.exit == 1 && output.errors.contains(reason),
         "{output:?}"

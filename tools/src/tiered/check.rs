@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
-use client::terminal;
+use client::{note, terminal};
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use remote::block_on;
@@ -42,7 +42,7 @@ pub fn run(options: &Options, out: &mut dyn Write) -> ToolResult<ExitCode> {
     let client = &mut options.connect.client("chiplog-tiered")?;
     let bucket = Bucket::open(&options.bucket.store_config)?;
     let old_until_ms = clock::now_millis() - i64::from(options.min_age_hours) * 3_600_000;
-    let seen = Observation::of(client, &bucket)?;
+    let seen = Observation::of(client, &bucket, |_| true)?;
     if let Some((id, name)) = options
         .abandoned_topic_id
         .iter()
@@ -62,6 +62,9 @@ pub fn run(options: &Options, out: &mut dyn Write) -> ToolResult<ExitCode> {
             return Err(error.into());
         }
     }
+    for text in seen.unchecked.values() {
+        note!("WARN {}", terminal::single_line(text));
+    }
     let findings = compare::findings(&seen, &options.abandoned_topic_id, old_until_ms);
     let losses = findings.iter().filter(|it| it.kind.is_loss()).count();
     let orphans = findings.iter().filter(|it| it.kind == Kind::Orphan).count();
@@ -80,7 +83,8 @@ pub fn run(options: &Options, out: &mut dyn Write) -> ToolResult<ExitCode> {
                 .iter()
                 .map(|it| json!({"kind": it.kind.name(), "text": it.text})),
         );
-        let all = json!({"segments": segments, "losses": losses, "orphans": orphans, "deletedObjects": deleted, "findings": findings});
+        let unchecked = Vec::from_iter(seen.unchecked.values());
+        let all = json!({"segments": segments, "losses": losses, "orphans": orphans, "deletedObjects": deleted, "findings": findings, "unchecked": unchecked});
         writeln!(out, "{all:#}")?;
     } else {
         for Finding { kind, text, .. } in &findings {
@@ -94,5 +98,10 @@ pub fn run(options: &Options, out: &mut dyn Write) -> ToolResult<ExitCode> {
     if losses > 0 {
         return Ok(ExitCode::from(2));
     }
-    ToolError::if_incomplete(client).map(|()| ExitCode::SUCCESS)
+    match seen.unchecked.len() {
+        0 => Ok(ExitCode::SUCCESS),
+        count => Err(ToolError::message(format!(
+            "ERROR The result is incomplete. Partitions that are not checked: {count}"
+        ))),
+    }
 }

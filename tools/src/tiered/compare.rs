@@ -50,9 +50,10 @@ fn finding(kind: Kind, text: String) -> Finding {
 
 pub fn findings(seen: &Observation, abandoned: &[Uuid], old_until_ms: i64) -> Vec<Finding> {
     let (mut findings, mut sound) = (Vec::new(), BTreeSet::new());
-    for key in BTreeSet::from_iter(seen.after.keys().chain(seen.remote_offsets.keys())) {
+    for key in partitions(seen) {
         let losses = losses(seen, key);
-        sound.extend((losses.is_empty() && seen.remote_offsets.contains_key(key)).then_some(*key));
+        let is_checked = seen.remote_offsets.contains_key(key) && !seen.unchecked.contains_key(key);
+        sound.extend((losses.is_empty() && is_checked).then_some(*key));
         findings.extend(losses);
     }
     for topic in by_topic(&seen.stored) {
@@ -73,7 +74,9 @@ pub fn findings(seen: &Observation, abandoned: &[Uuid], old_until_ms: i64) -> Ve
         let is_in_use = abandoned.contains(&id) && topic.iter().any(is_young);
         for stored in topic {
             let (key, stem) = (key_of(stored), &stored.stem);
-            if seen.states(&key, stored.name.id) != [None; 2] && !abandoned.contains(&id) {
+            let may_be_listed = seen.states(&key, stored.name.id) != [None; 2]
+                || seen.without_metadata.contains(&key);
+            if may_be_listed && !abandoned.contains(&id) {
                 continue;
             }
             let reason = if is_in_use {
@@ -107,7 +110,13 @@ pub fn findings(seen: &Observation, abandoned: &[Uuid], old_until_ms: i64) -> Ve
     findings
 }
 
-fn losses(seen: &Observation, key: &Key) -> Vec<Finding> {
+/// All that may have losses.
+pub fn partitions(seen: &Observation) -> BTreeSet<&Key> {
+    let served = seen.after.keys().chain(seen.log_ends.keys());
+    served.chain(&seen.absent).collect()
+}
+
+pub fn losses(seen: &Observation, key: &Key) -> Vec<Finding> {
     let Some(topic) = seen.topics.get(&key.0) else {
         return Vec::new();
     };
@@ -125,6 +134,7 @@ fn losses(seen: &Observation, key: &Key) -> Vec<Finding> {
     {
         let id = segment.id.uuid;
         let (kind, cause) = match seen.inspected.get(&(*key, id)) {
+            None if seen.unread.contains(&(*key, id)) => continue,
             None => (Kind::Missing, format!("segment {id} has no objects")),
             Some(Err(cause)) => (Kind::Damaged, cause.clone()),
             Some(Ok(stored)) if (stored.end, stored.size) == (segment.end, segment.size) => {
@@ -151,6 +161,13 @@ fn losses(seen: &Observation, key: &Key) -> Vec<Finding> {
             key.1,
             gap.start,
             gap.end.0 - 1
+        );
+        losses.push(finding(Kind::Gap, text));
+    }
+    if seen.untiered.contains(key) {
+        let text = format!(
+            "{topic}-{}, offsets before {}: only the bucket has them, but the topic lacks remote.storage.enable=true",
+            key.1, wanted.start
         );
         losses.push(finding(Kind::Gap, text));
     }

@@ -2,15 +2,18 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use client::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
+use client::{
+    ClientIsolationLevel, ClientResult, ClientTopicPartition, OffsetSpec, ToolClientError,
+    ToolClusterClient, note,
+};
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::error::ErrorCode;
-use protocol::ids::{TimestampMs, Uuid};
+use protocol::ids::{PartitionIndex, TimestampMs, Uuid};
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::topic_name::REMOTE_LOG_METADATA;
 use protocol::wire::Records;
-use tiering::{Event, Index, metadata_partition};
+use tiering::{Event, EventError, Index, metadata_partition};
 
 use crate::clock;
 use crate::connection_options::controller_timeout_ms;
@@ -21,55 +24,99 @@ const FETCH_BYTES_MAX: i32 = 1 << 20;
 const BATCH_EVENTS_MAX: usize = 128;
 
 /// The result of the records that were read so far.
+#[derive(Default)]
 pub struct MetadataTopic {
+    partitions: Vec<ClientTopicPartition>,
     positions: BTreeMap<ClientTopicPartition, i64>,
+    /// Why partitions could not be read to their ends.
+    failures: BTreeMap<i32, String>,
     /// By topic id and partition.
     pub indexes: BTreeMap<(Uuid, i32), Index>,
 }
 
 impl MetadataTopic {
-    pub fn new(starts: BTreeMap<ClientTopicPartition, i64>) -> MetadataTopic {
-        MetadataTopic {
-            positions: starts,
-            indexes: BTreeMap::new(),
+    /// Reads each partition that is available to its present end. A cluster that has never tiered has none.
+    pub fn read(&mut self, client: &mut ToolClusterClient) -> ToolResult {
+        if self.partitions.is_empty() {
+            self.partitions = match client.topic(REMOTE_LOG_METADATA) {
+                Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
+                    return Ok(());
+                }
+                topic => topic?.all_partitions().collect(),
+            };
+            self.positions = self.offsets(client, OffsetSpec::Earliest)?;
         }
+        for (at, end) in self.offsets(client, OffsetSpec::Latest)? {
+            if let Err(error) = self.read_to(client, &at, end) {
+                self.failures.insert(at.partition, format!("{at}: {error}"));
+            }
+        }
+        Ok(())
     }
 
-    /// Fails at a record that it cannot decode, whose segment would look like an orphan.
-    pub fn read_to(
+    /// Why the segments of a partition are not known.
+    pub fn failure_of(&self, (id, partition): (Uuid, i32)) -> Option<&String> {
+        let count = self.partitions.len().max(1);
+        self.failures
+            .get(&metadata_partition(id, PartitionIndex(partition), count).0)
+    }
+
+    fn offsets(
         &mut self,
         client: &mut ToolClusterClient,
-        ends: &BTreeMap<ClientTopicPartition, i64>,
+        spec: OffsetSpec,
+    ) -> ClientResult<BTreeMap<ClientTopicPartition, i64>> {
+        let all = self.partitions.iter();
+        let sound = all.filter(|at| !self.failures.contains_key(&at.partition));
+        let wanted = sound.map(|at| (at.clone(), spec)).collect();
+        let mut found = BTreeMap::new();
+        for (at, offset) in client.list_offsets(&wanted, ClientIsolationLevel::ReadUncommitted)? {
+            match offset {
+                Ok(offset) => found.extend([(at, offset)]),
+                Err(error) => self
+                    .failures
+                    .extend([(at.partition, format!("{at}: {error}"))]),
+            }
+        }
+        Ok(found)
+    }
+
+    /// Skips what brokers skip. Fails at a record of a newer release, whose segment would look like an orphan.
+    fn read_to(
+        &mut self,
+        client: &mut ToolClusterClient,
+        at: &ClientTopicPartition,
+        end: i64,
     ) -> ToolResult {
-        for (at, end) in ends {
-            let position = self.positions.entry(at.clone()).or_default();
-            while *position < *end {
-                let (data, mut records) = (
-                    client.retry(|it| fetch(it, at, *position))?,
-                    VecDeque::new(),
-                );
-                RecordReader {
-                    at,
-                    position,
-                    ready: &mut records,
-                }
-                .read(data.records.as_ref(), Vec::new())?;
-                for record in records {
-                    let Some(value) = record.value.filter(|it| !it.is_empty()) else {
-                        continue;
-                    };
-                    let invalid = |error| {
-                        ToolError::message(format!(
-                            "Cannot read record {} of {at}: {error}",
-                            record.offset
-                        ))
-                    };
-                    let event = Event::decode(&value).map_err(invalid)?;
-                    let of = event.partition();
-                    self.indexes
-                        .entry((of.topic_id, of.index.0))
-                        .or_default()
-                        .apply(&event);
+        let position = self.positions.entry(at.clone()).or_default();
+        while *position < end {
+            let (data, mut records) = (
+                client.retry(|it| fetch(it, at, *position))?,
+                VecDeque::new(),
+            );
+            RecordReader {
+                at,
+                position,
+                ready: &mut records,
+            }
+            .read(data.records.as_ref(), Vec::new())?;
+            for record in records {
+                let (offset, value) = (record.offset, record.value.filter(|it| !it.is_empty()));
+                match value.map(|it| Event::decode(&it)) {
+                    None => {}
+                    Some(Ok(event)) => {
+                        let of = event.partition();
+                        let index = self.indexes.entry((of.topic_id, of.index.0));
+                        index.or_default().apply(&event);
+                    }
+                    Some(Err(error @ EventError::Unknown(..))) => {
+                        return Err(ToolError::message(format!(
+                            "cannot read record {offset}: {error}"
+                        )));
+                    }
+                    Some(Err(error)) => {
+                        note!("WARN Skipping record {offset} of {at}, as brokers do: {error}");
+                    }
                 }
             }
         }

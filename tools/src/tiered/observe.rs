@@ -4,21 +4,21 @@
 //! before and after the bucket: a segment that is finished in both must be there, and one in neither is not in use.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::ops::Range;
 
 use client::{
-    ClientIsolationLevel, ClientTopicMetadata, ClientTopicPartition, OffsetSpec,
-    ResultsByPartition, ToolClusterClient,
+    ClientIsolationLevel, ClientTopicMetadata, OffsetSpec, ResultsByPartition, ToolClusterClient,
 };
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, Uuid};
-use protocol::topic_name::REMOTE_LOG_METADATA;
 use remote::inventory::Stored;
 use remote::{block_on, in_parallel};
 use tiering::{Index, Segment, State};
 
-use crate::tiered::bucket::Bucket;
+use crate::tiered::bucket::{Bucket, by_topic};
 use crate::tiered::metadata_topic::MetadataTopic;
+use crate::tiered::switches;
 use crate::tool_error::ToolResult;
 
 /// A topic id and a partition.
@@ -27,8 +27,8 @@ pub type Key = (Uuid, i32);
 #[derive(Default)]
 pub struct Observation {
     pub topics: BTreeMap<Uuid, String>,
-    /// The offsets that are only in the store, for each partition whose leader has responded. One that is being
-    /// restored does not.
+    /// The offsets that are only in the store, for each partition whose leader has responded and whose metadata was
+    /// read. One that is being restored does not respond.
     pub remote_offsets: BTreeMap<Key, Range<Offset>>,
     pub log_ends: BTreeMap<Key, Offset>,
     pub before: BTreeMap<Key, Index>,
@@ -36,61 +36,145 @@ pub struct Observation {
     /// What the objects of the cluster's topics hold, or what is wrong with them.
     pub inspected: BTreeMap<(Key, Uuid), Result<Segment, String>>,
     pub after: BTreeMap<Key, Index>,
+    /// The partitions that could not be compared completely, each with a sentence that names it and the cause.
+    pub unchecked: BTreeMap<Key, String>,
+    /// The segments whose manifests the store has not returned.
+    pub unread: BTreeSet<(Key, Uuid)>,
+    /// The partitions whose part of the metadata could not be read.
+    pub without_metadata: BTreeSet<Key>,
+    /// The partitions with records that only the bucket has, but whose topics are not tiered.
+    pub untiered: BTreeSet<Key>,
+    /// The partitions with objects that their topics lack.
+    pub absent: BTreeSet<Key>,
 }
 
 impl Observation {
-    pub fn of(client: &mut ToolClusterClient, bucket: &Bucket) -> ToolResult<Observation> {
-        let topics = client.all_topics()?;
-        let local_starts = offsets(client, &topics, OffsetSpec::EarliestLocal)?;
-        let mut metadata = MetadataTopic::new(metadata_offsets(client, OffsetSpec::Earliest)?);
-        let mut read = |client: &mut ToolClusterClient| {
-            let ends = metadata_offsets(client, OffsetSpec::Latest)?;
-            metadata
-                .read_to(client, &ends)
-                .map(|()| metadata.indexes.clone())
+    /// Looks at the topics that `is_chosen` selects by their names. It goes on after a failure of single partitions.
+    pub fn of(
+        client: &mut ToolClusterClient,
+        bucket: &Bucket,
+        is_chosen: impl Fn(&str) -> bool,
+    ) -> ToolResult<Observation> {
+        let mut topics = client.all_topics()?;
+        topics.retain(|it| is_chosen(&it.name));
+        let mut seen = Observation {
+            topics: topics.iter().map(|it| (it.id, it.name.clone())).collect(),
+            ..Observation::default()
         };
-        let before = read(client)?;
-        let stored = bucket.segments()?;
-        let ids = BTreeSet::from_iter(topics.iter().map(|it| it.id));
-        let listed = || stored.iter().filter(|it| ids.contains(&it.name.topic_id));
-        let results = block_on(in_parallel(listed().map(|it| it.inspect(&bucket.store))));
-        let mut inspected = BTreeMap::new();
-        for (stored, result) in listed().zip(results) {
-            inspected.insert((key_of(stored), stored.name.id), result?);
-        }
-        let after = read(client)?;
+        let local_starts = offsets(client, &topics, OffsetSpec::EarliestLocal)?;
+        let mut metadata = MetadataTopic::default();
+        metadata.read(client)?;
+        seen.before = metadata.indexes.clone();
+        seen.stored = bucket.segments()?;
+        seen.stored.retain(|it| is_chosen(&it.name.topic));
+        seen.inspect(bucket);
+        metadata.read(client)?;
+        seen.after = std::mem::take(&mut metadata.indexes);
         let starts = offsets(client, &topics, OffsetSpec::Earliest)?;
-        let tiered = BTreeSet::from_iter(stored.iter().map(key_of).chain(after.keys().copied()));
         let ends = offsets(client, &topics, OffsetSpec::Latest)?;
-        let (mut remote_offsets, mut log_ends) = (BTreeMap::new(), BTreeMap::new());
+        let tiered = seen.stored.iter().map(key_of);
+        let tiered = BTreeSet::from_iter(tiered.chain(seen.after.keys().copied()));
         for (id, at) in topics
             .iter()
             .flat_map(|it| it.all_partitions().map(|at| (it.id, at)))
         {
+            let key = (id, at.partition);
             match [&starts, &local_starts, &ends].map(|it| it.get(&at)) {
                 [Some(Ok(start)), Some(Ok(local)), Some(Ok(end))] => {
-                    log_ends.insert((id, at.partition), Offset(*end));
-                    remote_offsets.insert((id, at.partition), Offset(*start)..Offset(*local));
+                    seen.log_ends.insert(key, Offset(*end));
+                    seen.remote_offsets
+                        .insert(key, Offset(*start)..Offset(*local));
                 }
+                // An unknown topic was deleted meanwhile.
                 [Some(Err(error)), ..] | [_, Some(Err(error)), _] | [.., Some(Err(error))]
-                    if tiered.contains(&(id, at.partition)) =>
+                    if tiered.contains(&key)
+                        && error.code() != Some(ErrorCode::UnknownTopicOrPartition) =>
                 {
-                    client
-                        .warn_lacking(&format!("{at} is not checked for gaps and orphans"), error);
+                    seen.skip(key, &at.topic, error);
                 }
                 _ => {}
             }
+            let has_remote_part = seen
+                .remote_offsets
+                .get(&key)
+                .is_some_and(|it| !it.is_empty());
+            if let Some(cause) = metadata.failure_of(key)
+                && (tiered.contains(&key) || has_remote_part)
+            {
+                seen.skip(key, &at.topic, cause);
+                seen.without_metadata.insert(key);
+                seen.remote_offsets.remove(&key);
+                seen.after.remove(&key);
+            }
         }
-        let topics = topics.into_iter().map(|it| (it.id, it.name)).collect();
-        Ok(Observation {
-            topics,
-            remote_offsets,
-            log_ends,
-            before,
-            stored,
-            inspected,
-            after,
-        })
+        seen.find_unserved(client)?;
+        Ok(seen)
+    }
+
+    fn inspect(&mut self, bucket: &Bucket) {
+        let stored = std::mem::take(&mut self.stored);
+        let is_known = |it: &&Stored| self.topics.contains_key(&it.name.topic_id);
+        let listed = Vec::from_iter(stored.iter().filter(is_known));
+        let results = block_on(in_parallel(
+            listed.iter().map(|it| it.inspect(&bucket.store)),
+        ));
+        for (stored, result) in listed.into_iter().zip(results) {
+            let id = (key_of(stored), stored.name.id);
+            match result {
+                Ok(inspected) => self.inspected.extend([(id, inspected)]),
+                Err(error) => {
+                    self.unread.insert(id);
+                    self.skip(id.0, &stored.name.topic, &error);
+                }
+            }
+        }
+        self.stored = stored;
+    }
+
+    /// Finds objects of the cluster's topics that no log has.
+    fn find_unserved(&mut self, client: &mut ToolClusterClient) -> ToolResult {
+        // Partitions may have been added meanwhile.
+        let topics = client.all_topics()?;
+        let counts = BTreeMap::from_iter(topics.iter().map(|it| (it.id, it.partitions.len())));
+        let stored = std::mem::take(&mut self.stored);
+        for topic in by_topic(&stored) {
+            let (name, id) = (&topic[0].name.topic, topic[0].name.topic_id);
+            let keys = BTreeSet::from_iter(topic.iter().filter(|it| it.is_uploaded()).map(key_of));
+            let Some(count) = counts.get(&id) else {
+                // Topics that the client may not describe are not listed.
+                if let Some(key) = keys.iter().find(|it| self.after.contains_key(it))
+                    && let Err(error) = client.topic(name)
+                    && error.code() == Some(ErrorCode::TopicAuthorizationFailed)
+                {
+                    self.skip(*key, name, &error);
+                }
+                continue;
+            };
+            self.absent
+                .extend(keys.iter().filter(|it| it.1 as usize >= *count));
+            let is_before_log = |it: &&Stored| {
+                let remote = self.remote_offsets.get(&key_of(it));
+                it.is_uploaded()
+                    && remote.is_some_and(|at| at.is_empty() && it.name.start < at.start)
+            };
+            let before_log = BTreeSet::from_iter(topic.iter().filter(is_before_log).map(key_of));
+            // Usually retention has just passed them, so a login that may not read the settings is no failure.
+            if !before_log.is_empty() && switches::ignores_objects(client, name).unwrap_or(false) {
+                self.untiered.extend(before_log);
+            }
+        }
+        self.stored = stored;
+        Ok(())
+    }
+
+    fn skip(&mut self, key: Key, topic: &str, cause: &dyn Display) {
+        let text = || {
+            format!(
+                "{topic}-{} is not checked for gaps and orphans: {cause}",
+                key.1
+            )
+        };
+        self.unchecked.entry(key).or_insert_with(text);
     }
 
     /// The states of a segment before and after the bucket was read.
@@ -106,10 +190,14 @@ impl Observation {
         let last = all
             .flat_map(|it| it.1)
             .max_by_key(|it| (it.event_time, it.end))?;
-        let end = self.log_ends.get(key).filter(|end| **end < last.end)?;
-        let (topic, last) = (&last.id.partition.topic, last.end.0 - 1);
+        let (topic, last_offset) = (&last.id.partition.topic, last.end.0 - 1);
+        let state = match self.log_ends.get(key) {
+            Some(end) if *end < last.end => format!("ends at offset {end}"),
+            None if self.absent.contains(key) => "does not exist".into(),
+            _ => return None,
+        };
         Some(format!(
-            "{topic}-{} ends at offset {end}, but the bucket has records up to {last}",
+            "{topic}-{} {state}, but the bucket has records up to {last_offset}",
             key.1
         ))
     }
@@ -140,21 +228,4 @@ fn offsets(
         .flat_map(|it| it.all_partitions())
         .map(|at| (at, spec));
     Ok(client.list_offsets(&wanted.collect(), ClientIsolationLevel::ReadUncommitted)?)
-}
-
-/// Empty in a cluster that has never tiered.
-fn metadata_offsets(
-    client: &mut ToolClusterClient,
-    spec: OffsetSpec,
-) -> ToolResult<BTreeMap<ClientTopicPartition, i64>> {
-    let topic = match client.topic(REMOTE_LOG_METADATA) {
-        Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
-            return Ok(BTreeMap::new());
-        }
-        topic => topic?,
-    };
-    offsets(client, &[topic], spec)?
-        .into_iter()
-        .map(|(at, offset)| Ok((at, offset?)))
-        .collect()
 }

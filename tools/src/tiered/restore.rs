@@ -1,33 +1,33 @@
 //! `chiplog tiered restore`: creates topics with the ids in the bucket, and waits until their leaders serve them.
 //!
 //! All topics are validated before the first is created. One request restores a topic, so the command can end at any
-//! time and be repeated.
+//! time and be repeated. What cannot be restored of existing topics holds up nothing else: the command names it at its
+//! end, and fails.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use clap::Args;
 use client::{
     ClientIsolationLevel, ClientTopicPartition, OffsetSpec, ToolClientError, ToolClusterClient,
-    note,
+    note, terminal,
 };
-use controller::image::ConfigResourceType;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreatableTopicResult, CreateTopicsRequest,
 };
-use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use remote::inventory::Stored;
+use tiering::Index;
 
 use super::bucket::{Bucket, BucketOption, by_topic, last_upload};
+use super::observe::{Observation, key_of};
 use super::restore_plan::Plan;
-use super::{metadata_topic, rebuild_metadata};
+use super::{metadata_topic, rebuild_metadata, switches};
 use crate::connection_options::{ToolConnectionOptions, controller_timeout_ms, key_values};
 use crate::tool_error::{ToolError, ToolResult};
 use crate::topic_filter::TopicFilter;
 
-const SWITCH: &str = "remote.log.storage.system.enable";
 /// The former settings are not in the bucket, and the brokers' retention could delete all of it.
 const SETTINGS: [(&str, &str); 4] = [
     ("cleanup.policy", "delete"),
@@ -74,21 +74,20 @@ pub fn run(options: &Options, out: &mut dyn Write) -> ToolResult {
     let client = &mut options.connect.client("chiplog-tiered")?;
     let bucket = Bucket::open(&options.bucket.store_config)?;
     let existing = client.all_topics()?;
-    check_brokers(client)?;
+    switches::require_on_brokers(client)?;
     let segments = bucket.segments()?;
-    let (mut requests, mut partitions, mut known) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut requests, mut partitions) = (Vec::new(), Vec::new());
+    let (mut known, mut former) = (BTreeSet::new(), Vec::new());
     for (name, ids) in select(options, &bucket, &segments)? {
         if let Some(topic) = existing.iter().find(|it| it.name == name) {
-            if !ids.iter().any(|it| it[0].name.topic_id == topic.id) {
-                return Err(ToolError::message(format!(
-                    "The cluster has another topic {name}, with id {}; a client may have created it. Delete it, or \
-                     leave it out with --topic. Nothing was changed.",
-                    topic.id
-                )));
+            for stored in ids {
+                if stored[0].name.topic_id == topic.id {
+                    writeln!(out, "Topic {name} with id {} exists already.", topic.id)?;
+                    known.insert(name);
+                } else {
+                    former.push((topic.id, stored));
+                }
             }
-            writeln!(out, "Topic {name} with id {} exists already.", topic.id)?;
-            partitions.extend(topic.all_partitions());
-            known.push(topic.id);
             continue;
         }
         let plan = Plan::of(&bucket.store, only_id(name, &ids)?, options.partitions, out)?;
@@ -102,32 +101,84 @@ pub fn run(options: &Options, out: &mut dyn Write) -> ToolResult {
              was changed.",
         ));
     }
-    let events = rebuild_metadata::plan(client, &bucket, &known, out)?;
+    let mut seen = match known.is_empty() {
+        true => Observation::default(),
+        false => Observation::of(client, &bucket, |name| known.contains(name))?,
+    };
+    let events = rebuild_metadata::plan(&mut seen, out)?;
     ToolError::usage_if(
         options.topic.is_none() && !events.is_empty() && !requests.is_empty(),
         "This cluster lacks metadata of its own topics, so the others in the bucket may be another cluster's. Choose \
          with --topic. Nothing was changed.",
     )?;
+    let mut left = rebuild_metadata::remaining(&seen, options.allow_gaps);
+    for (present, stored) in former {
+        left.extend(name_taken(&seen, present, stored));
+    }
     if !options.execute {
-        return Ok(writeln!(
+        writeln!(
             out,
             "Nothing was changed. Once no other cluster uses these objects, add --execute."
-        )?);
-    }
-    for (request, _) in requests {
-        let created = send(
-            client,
-            &CreateTopicsRequest {
-                validate_only: false,
-                ..request
-            },
         )?;
-        writeln!(out, "Created topic {}.", created.name)?;
+        return fail_for(&left);
     }
-    events
+    for events in events {
+        if let Err(error) = metadata_topic::write(client, &events) {
+            let of = events[0].partition();
+            let name = format!("{}-{}", of.topic, of.index);
+            left.push(format!(
+                "The segments of {name} could not be recorded: {error}"
+            ));
+        }
+    }
+    for (id, index) in seen.log_ends.keys() {
+        partitions.push(ClientTopicPartition::new(&seen.topics[id], *index));
+    }
+    let created = requests
+        .into_iter()
+        .try_for_each(|it| create(client, it.0, out));
+    if let Err(error) = created.and_then(|()| wait(client, partitions, out)) {
+        left.push(error.to_string());
+    }
+    fail_for(&left)
+}
+
+/// Says how to get the records of a topic whose name another one has now, unless this cluster is deleting them.
+fn name_taken(seen: &Observation, present: Uuid, former: &[Stored]) -> Option<String> {
+    let (name, id) = (&former[0].name.topic, former[0].name.topic_id);
+    let has_objects = seen.topics.contains_key(&present);
+    let mut left = seen.stored.iter().filter(|it| it.name.topic_id == id);
+    let is_deleted = |it: &Stored| {
+        let indexes = [&seen.before, &seen.after].map(|all| all.get(&key_of(it)));
+        indexes.into_iter().flatten().any(Index::is_marked)
+    };
+    if has_objects && left.all(is_deleted) {
+        return None;
+    }
+    let (count, time) = (former.len(), last_upload(former));
+    let option = match has_objects {
+        true => format!("--topic-id {present}"),
+        false => "--topic".into(),
+    };
+    Some(format!(
+        "Topic {name} with id {id} (segments: {count}, last upload at {time}) is not restored: the cluster has another \
+         topic {name}, with id {present}, which a client may have created. To get the former records, run this command \
+         with --topic-id {id} in another cluster. Or delete the present topic, which deletes its records and objects, \
+         and then run it here. To do without them, leave the former topic out with {option}."
+    ))
+}
+
+fn fail_for(left: &[String]) -> ToolResult {
+    if left.is_empty() {
+        return Ok(());
+    }
+    let lines = left
         .iter()
-        .try_for_each(|it| metadata_topic::write(client, it))?;
-    wait(client, partitions, out)
+        .map(|it| format!("\n  {}", terminal::single_line(it)));
+    let lines = String::from_iter(lines);
+    Err(ToolError::message(format!(
+        "The restore is incomplete:{lines}"
+    )))
 }
 
 /// The segments of each id of each chosen name.
@@ -170,33 +221,6 @@ fn only_id<'a>(name: &str, ids: &[&'a [Stored]]) -> ToolResult<&'a [Stored]> {
     Err(ToolError::message(format!(
         "The bucket has several topics {name}. Choose one with --topic-id: {ids}."
     )))
-}
-
-fn check_brokers(client: &mut ToolClusterClient) -> ToolResult {
-    for broker in client.broker_ids() {
-        let resource = DescribeConfigsResource {
-            resource_type: ConfigResourceType::Broker as i8,
-            resource_name: broker.to_string().into(),
-            configuration_keys: Some(vec![SWITCH.into()]),
-        };
-        let request = DescribeConfigsRequest {
-            resources: vec![resource],
-            ..Default::default()
-        };
-        for result in client.retry_at_broker(broker, &request)?.results {
-            ToolClientError::check(result.error_code, result.error_message)?;
-            if !result.configs.iter().any(|it| {
-                it.value
-                    .as_ref()
-                    .is_some_and(|it| it.eq_ignore_ascii_case("true"))
-            }) {
-                return Err(ToolError::message(format!(
-                    "Broker {broker} cannot restore topics: it lacks {SWITCH}=true."
-                )));
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Adds the settings, and has the cluster validate the request.
@@ -247,6 +271,16 @@ fn validate(
         settings.join(", ")
     )?;
     Ok(request)
+}
+
+fn create(
+    client: &mut ToolClusterClient,
+    mut request: CreateTopicsRequest<'_>,
+    out: &mut dyn Write,
+) -> ToolResult {
+    request.validate_only = false;
+    let created = send(client, &request)?;
+    Ok(writeln!(out, "Created topic {}.", created.name)?)
 }
 
 /// A controller that does not know chiplog's fields skips them, and responds with an id of its own.
