@@ -167,7 +167,7 @@ impl LogWriteBuilder<'_> {
             if rolls && !self.in_flight.batches.is_empty() {
                 break;
             }
-            let priority = priority_of(append, of_log);
+            let priority = append.priority(of_log);
             // A marker must not be refused together with records.
             if bytes > 0 && priority != self.in_flight.priority && space::is_full(self.log.disk()) {
                 break;
@@ -490,15 +490,5 @@ impl LogWriteBuilder<'_> {
             offset_entries: 0,
             time_entries: 0,
         };
-    }
-}
-
-fn priority_of(append: &QueuedAppend, of_log: Priority) -> Priority {
-    if append.origin == AppendOrigin::TransactionStart {
-        Priority::Coordinator
-    } else if append.batches().all(|it| it.end.is_some()) {
-        of_log.max(Priority::TransactionEnd)
-    } else {
-        of_log
     }
 }

@@ -11,6 +11,7 @@ use crate::append::up_conversion::LegacyRecordSet;
 use crate::append::validate_and_convert::UnvalidatedAppend;
 use crate::append::{AppendError, AppendOrigin, AppendRequest, record_rules, write_buffers};
 use crate::config::{BatchValidationLevel, LogConfig};
+use crate::disk::reserves::Priority;
 use crate::index::entry::relative;
 use bytes::Bytes;
 use protocol::batch::control::EndTransactionMarker;
@@ -86,6 +87,17 @@ impl QueuedAppend {
         }
         let queued = Self::check_batches(append, config)?;
         UnvalidatedAppend::of_batch(queued, config)
+    }
+
+    /// What it gets of a full disk's reserve, in a log with this priority.
+    pub(crate) fn priority(&self, of_log: Priority) -> Priority {
+        if self.origin == AppendOrigin::TransactionStart {
+            Priority::Coordinator
+        } else if self.batches().all(|it| it.end.is_some()) {
+            of_log.max(Priority::TransactionEnd)
+        } else {
+            of_log
+        }
     }
 
     fn check_batches(append: AppendRequest, config: &LogConfig) -> Result<Self, AppendError> {
