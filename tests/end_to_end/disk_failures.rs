@@ -224,7 +224,7 @@ fn compaction_resumes_when_space_returns() -> io::Result<()> {
     }
     let settings = [
         ("cleanup.policy", "compact"),
-        ("segment.bytes", "1000000"),
+        ("segment.bytes", "4000000"),
         ("min.cleanable.dirty.ratio", "1"),
     ];
     node.create_topic_with(TOPIC, 1, &settings);
@@ -238,7 +238,7 @@ fn compaction_resumes_when_space_returns() -> io::Result<()> {
         let stored = produce_to(&mut client, TOPIC, &Batch::PLAIN.of(&[record]))?;
         assert_eq!(stored, (0, number));
     }
-    // The space that is left is enough for the settings, but not for a compacted segment.
+    // The space that is left is enough for the settings, but even with half of the reserve not for a compacted segment.
     let ballast = node.log_directory().join("ballast");
     let file = fs::File::create(&ballast)?;
     let mut bytes = 0;
