@@ -221,19 +221,13 @@ impl Backend {
         }
     }
 
-    /// Whether a key begins with `start` and sorts after `after`. For a bucket that is one request.
+    /// False if no key that begins with `start` sorts after `after`. For a bucket that is one request.
     pub async fn has_key_after(&self, start: &str, after: &str) -> Result<bool> {
         let Kind::S3(client) = &self.kind else {
             return Ok(self.list(start).await?.iter().any(|it| *it.key > *after));
         };
-        let options = PaginatedListOptions {
-            offset: Some(after.to_owned()),
-            max_keys: Some(1),
-            ..Default::default()
-        };
-        let page = client.list_paginated(Some(start), options).await;
-        let page = page.map_err(|error| self.explain(start, &error))?;
-        Ok(!page.result.objects.is_empty() || page.page_token.is_some())
+        let found = client.listing.has_key_after(start, after).await;
+        found.map_err(|it| self.unavailable(start, client.explain(&*it).1))
     }
 
     /// Checks that the store exists and can be read.

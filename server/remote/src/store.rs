@@ -248,8 +248,8 @@ impl Store {
         listing.await
     }
 
-    /// Whether a partition's folder has an object of a segment that begins at or after `offset`.
-    pub async fn has_segment_from(
+    /// False if a partition's folder has no object of a segment that begins at or after `offset`.
+    pub async fn may_have_segment_from(
         &self,
         folder: &str,
         offset: Offset,

@@ -91,10 +91,17 @@ async fn longer_log(
     let folder = folder(&log.topic_partition().topic, key);
     // The active segment was not uploaded when this log was last written.
     let from = log.active_segment_offset();
-    if !store.has_segment_from(&folder, from, LIST_WAIT_MAX).await? {
+    if !store
+        .may_have_segment_from(&folder, from, LIST_WAIT_MAX)
+        .await?
+    {
         return Ok(None);
     }
-    let survey = Survey::of(store, &Stored::group(store.list(&folder).await?)).await?;
+    let objects = Stored::group(store.list(&folder).await?);
+    if objects.iter().all(|it| it.name.start < from) {
+        return Ok(None);
+    }
+    let survey = Survey::of(store, &objects).await?;
     let Some(stored) = survey
         .log
         .filter(|it| it.offsets.end > log.log_end_offset())

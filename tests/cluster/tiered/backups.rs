@@ -228,6 +228,13 @@ pub fn put_back_backup(store: &Store) -> (Node, Log, Log) {
     (node, earlier, stored)
 }
 
+/// Starts a node that cannot compare its logs with the store.
+pub fn start_without_store(node: &mut Node, store: &Store) {
+    store.proxy().fail_all(Fault::Unavailable);
+    node.start_again();
+    store.proxy().repair();
+}
+
 #[test]
 fn a_backup_continues_after_the_records_in_the_store() {
     for store in [Store::directory(), Store::s3()] {

@@ -1,9 +1,9 @@
 //! `__remote_log_metadata` when operators mistreat it, and when a log no longer agrees with it.
 
 use chiplog_tests::node::Node;
-use chiplog_tests::tiered::{
-    self, EARLIEST, Fault, Log, METADATA_TOPIC, OFFSET_OUT_OF_RANGE, Store,
-};
+use chiplog_tests::tiered::{self, EARLIEST, Log, METADATA_TOPIC, OFFSET_OUT_OF_RANGE, Store};
+
+use crate::backups::start_without_store;
 
 #[test]
 fn the_defaults_of_the_broker_do_not_shorten_it() {
@@ -56,9 +56,7 @@ fn new_records_of_a_lost_log_are_not_taken_for_those_in_the_store() {
     Log::create(&node, "t").tier(&node, 2);
     node.stop();
     std::fs::remove_dir_all(node.log_directory().join("t-0")).unwrap();
-    store.proxy().fail_all(Fault::Unavailable);
-    node.start_again();
-    store.proxy().repair();
+    start_without_store(&mut node, &store);
     node.wait_for_line(&["but tiered storage has records up to 199"]);
     let mut log = Log::new("t", 0);
     log.tier(&node, 3);

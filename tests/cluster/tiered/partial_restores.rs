@@ -7,19 +7,12 @@ use chiplog_tests::node::Node;
 use chiplog_tests::raw;
 use chiplog_tests::tiered::{self, Fault, Log, METADATA_TOPIC, Store};
 
+use crate::backups::{Backup, lose_metadata_topic, start_without_store};
 use crate::restore::{EXECUTE, assert_refused, lost_topic, restore};
 use crate::tools::{check, remove_segment};
 
 fn id_of_first(store: &Store) -> String {
     store.keys_of("t", ".log")[0][2..24].to_owned()
-}
-
-/// The node is stopped.
-fn lose_metadata(node: &Node) {
-    let files = node.files("log").into_iter();
-    for file in files.filter(|it| it.to_string_lossy().contains(METADATA_TOPIC)) {
-        fs::write(file, b"").unwrap();
-    }
 }
 
 fn tiered_partitions(node: &Node, count: i32) -> Vec<Log> {
@@ -73,13 +66,13 @@ fn a_former_topic_that_is_being_deleted_is_harmless() {
 
 #[test]
 fn a_lost_log_holds_up_no_other_partition() {
-    let store = Store::directory();
+    let store = Store::s3();
     let mut node = tiered::node(&store);
     let logs = tiered_partitions(&node, 3);
     node.stop();
-    lose_metadata(&node);
+    lose_metadata_topic(&node);
     fs::remove_dir_all(node.log_directory().join("t-1")).unwrap();
-    node.start_again();
+    start_without_store(&mut node, &store);
     let restored = restore(&node, &store, EXECUTE);
     assert_refused(
         &restored,
@@ -140,7 +133,7 @@ fn a_gap_that_the_bucket_cannot_fill_fails_the_restore() {
     let mut log = Log::create(&node, "t");
     log.tier(&node, 3);
     node.stop();
-    lose_metadata(&node);
+    lose_metadata_topic(&node);
     remove_segment(&store, 100);
     node.start_again();
     assert_refused(&restore(&node, &store, EXECUTE), "t-0, offsets 100 to 199");
@@ -176,11 +169,8 @@ fn records_that_older_metadata_does_not_serve_are_named() {
     let mut node = tiered::node(&store);
     node.create_topic_with("t", 1, &tiered::TOPIC[1..]);
     node.stop();
-    let copy = tempfile::tempdir().unwrap();
-    let (data, name) = (node.log_directory(), "__cluster_metadata-0");
-    let mut command = std::process::Command::new("cp");
-    command.arg("-a").arg(data.join(name)).arg(copy.path());
-    assert!(command.status().unwrap().success());
+    let data = node.log_directory();
+    let backup = Backup::of(&data.join("__cluster_metadata-0"));
     node.start_again();
     tiered::alter(&node, "t", "remote.storage.enable=true");
     tiered::run(&node, "topics --alter --topic t --partitions 2").succeeded();
@@ -188,8 +178,9 @@ fn records_that_older_metadata_does_not_serve_are_named() {
         Log::new("t", partition).tier(&node, 1);
     }
     node.stop();
-    fs::remove_dir_all(data.join(name)).unwrap();
-    fs::rename(copy.path().join(name), data.join(name)).unwrap();
+    backup.put_back();
+    // Kafka and earlier releases do not write it, so the log begins with its local records.
+    fs::remove_file(data.join("t-0/chiplog.tiered")).unwrap();
     fs::remove_file(data.join("recovery-point-offset-checkpoint")).unwrap();
     node.start_again();
     let checked = check(&node, &store, "--min-age-hours 0 --delete-orphans");

@@ -1,14 +1,13 @@
 //! `chiplog tiered restore`. Dropping a node or a cluster deletes its disks, and the next one has another cluster id.
 
-use std::process::Command;
-
 use chiplog_tests::java::ToolOutput;
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::raw;
 use chiplog_tests::state::{SOON, reach};
-use chiplog_tests::tiered::{self, EARLIEST_LOCAL, LATEST, Log, METADATA_TOPIC, Store};
+use chiplog_tests::tiered::{self, EARLIEST_LOCAL, Fault, LATEST, Log, Request, Store};
 use chiplog_tests::transactional::TransactionalProducer;
 
+use crate::backups::{lose_metadata_topic, put_back_backup, start_without_store};
 use crate::elections::elect_uncleanly;
 use crate::tools::{check, remove_segment};
 
@@ -211,40 +210,30 @@ fn the_cluster_that_deleted_a_topic_does_not_restore_it() {
 
 #[test]
 fn records_beyond_a_backup_are_kept_but_not_mixed_with_their_successors() {
-    let (store, backup) = (Store::directory(), Store::directory());
-    let mut node = tiered::node(&store);
-    let mut log = Log::create(&node, "t");
-    log.tier(&node, 1);
-    node.stop();
-    let (data, copy) = (node.log_directory(), backup.root().join("data"));
-    assert!(
-        Command::new("cp")
-            .arg("-a")
-            .args([&data, &copy])
-            .status()
-            .unwrap()
-            .success()
-    );
-    node.start_again();
-    let mut abandoned = log.clone();
-    abandoned.tier(&node, 3);
-    log.next_time_ms = abandoned.next_time_ms;
-    node.stop();
-    std::fs::remove_dir_all(&data).unwrap();
-    std::fs::rename(&copy, &data).unwrap();
-    node.start_again();
-    let found = check(&node, &store, "--min-age-hours 0 --delete-orphans");
+    const DELETE: &str = "--min-age-hours 0 --delete-orphans";
+    let store = Store::s3();
+    let (mut node, mut log, _) = put_back_backup(&store);
+    start_without_store(&mut node, &store);
+    let found = check(&node, &store, DELETE);
     assert!(found.output.contains("losses: 1, orphans: 0"), "{found:?}");
     assert_refused(&restore(&node, &store, EXECUTE), "has records up to 399");
     tier(&mut log, &node, 2);
-    drop(node);
-    let node = tiered::node(&store);
+    let found = check(&node, &store, DELETE);
+    let replaced = "REPLACED t-0, offsets 100 to 399";
     assert!(
-        restore(&node, &store, EXECUTE)
-            .succeeded()
-            .contains("written again: 3")
+        found.exit == 2 && found.output.contains(replaced),
+        "{found:?}"
     );
+    drop(node);
+
+    let node = tiered::node(&store);
+    let refused = restore(&node, &store, EXECUTE);
+    assert_refused(&refused, "--allow-gaps");
+    assert!(refused.output.contains("written again: 3"), "{refused:?}");
+    restore(&node, &store, &format!("{EXECUTE} --allow-gaps")).succeeded();
     assert_eq!(log.offset(&node, LATEST), 300);
+    check(&node, &store, &format!("{DELETE} --give-up-replaced")).succeeded();
+    store.wait_for_segments("t", 0..300);
     log.assert_complete(&node);
 }
 
@@ -387,17 +376,19 @@ fn one_of_several_ids_is_chosen_and_partitions_may_lack_objects() {
 
 #[test]
 fn the_metadata_of_an_existing_topic_is_rebuilt() {
-    let store = Store::directory();
+    let store = Store::s3();
     let mut node = tiered::node(&store);
     let mut log = Log::create(&node, "t");
     log.tier(&node, 2);
     node.stop();
     let other = tiered::node(&store);
     Log::create(&other, "other").tier(&other, 1);
-    let files = node.files("log").into_iter();
-    for file in files.filter(|it| it.to_string_lossy().contains(METADATA_TOPIC)) {
-        std::fs::write(file, b"").unwrap();
-    }
+    lose_metadata_topic(&node);
+    // Like one of Kafka, this leader does not find its segments by itself.
+    let is_of_leader = |it: &Request| it.target.contains("prefix=t-");
+    store
+        .proxy()
+        .fail(move |it| is_of_leader(it).then_some(Fault::Unavailable));
     node.start_again();
     let found = check(&node, &store, "--min-age-hours 0 --delete-orphans");
     assert!(

@@ -11,7 +11,7 @@ use remote::block_on;
 use serde_json::{Value, json};
 
 use super::bucket::{Bucket, BucketOption, by_topic};
-use super::compare::{self, Finding, Kind};
+use super::compare::{self, Finding, Kind, OrphanRules};
 use super::observe::Observation;
 use crate::clock;
 use crate::connection_options::ToolConnectionOptions;
@@ -30,6 +30,9 @@ pub struct Options {
     /// May be repeated.
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     abandoned_topic_id: Vec<Uuid>,
+    /// Count what is listed as REPLACED as orphans.
+    #[arg(long)]
+    give_up_replaced: bool,
     /// Younger objects are never orphans.
     #[arg(long, value_name = "HOURS", default_value_t = 24)]
     min_age_hours: u32,
@@ -65,7 +68,12 @@ pub fn run(options: &Options, out: &mut dyn Write) -> ToolResult<ExitCode> {
     for text in seen.unchecked.values() {
         note!("WARN {}", terminal::single_line(text));
     }
-    let findings = compare::findings(&seen, &options.abandoned_topic_id, old_until_ms);
+    let rules = OrphanRules {
+        abandoned: &options.abandoned_topic_id,
+        old_until_ms,
+        gives_up_replaced: options.give_up_replaced,
+    };
+    let findings = compare::findings(&seen, &rules);
     let losses = findings.iter().filter(|it| it.kind.is_loss()).count();
     let orphans = findings.iter().filter(|it| it.kind == Kind::Orphan).count();
     let keys = findings

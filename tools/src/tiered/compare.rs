@@ -15,6 +15,7 @@ pub enum Kind {
     Damaged,
     Gap,
     Shortened,
+    Replaced,
     Orphan,
     /// Not in the metadata, but not safe to delete.
     Unlisted,
@@ -29,7 +30,7 @@ impl Kind {
     pub fn is_loss(self) -> bool {
         matches!(
             self,
-            Kind::Missing | Kind::Damaged | Kind::Gap | Kind::Shortened
+            Kind::Missing | Kind::Damaged | Kind::Gap | Kind::Shortened | Kind::Replaced
         )
     }
 }
@@ -48,10 +49,23 @@ fn finding(kind: Kind, text: String) -> Finding {
     }
 }
 
-pub fn findings(seen: &Observation, abandoned: &[Uuid], old_until_ms: i64) -> Vec<Finding> {
-    let (mut findings, mut sound) = (Vec::new(), BTreeSet::new());
+/// Which objects may count as orphans.
+pub struct OrphanRules<'a> {
+    /// Topic ids that no cluster needs.
+    pub abandoned: &'a [Uuid],
+    pub old_until_ms: i64,
+    pub gives_up_replaced: bool,
+}
+
+pub fn findings(seen: &Observation, rules: &OrphanRules<'_>) -> Vec<Finding> {
+    let (abandoned, old_until_ms) = (rules.abandoned, rules.old_until_ms);
+    let (mut findings, mut sound, mut given_up) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
     for key in partitions(seen) {
-        let losses = losses(seen, key);
+        let mut losses = losses(seen, key);
+        if rules.gives_up_replaced {
+            losses.retain(|it| it.kind != Kind::Replaced);
+            given_up.extend(seen.replaced(key).iter().map(|it| it.id.uuid));
+        }
         let is_checked = seen.remote_offsets.contains_key(key) && !seen.unchecked.contains_key(key);
         sound.extend((losses.is_empty() && is_checked).then_some(*key));
         findings.extend(losses);
@@ -86,6 +100,7 @@ pub fn findings(seen: &Observation, abandoned: &[Uuid], old_until_ms: i64) -> Ve
             } else if !sound.contains(&key) && !abandoned.contains(&id) {
                 "its partition has losses or is not available"
             } else if let Some(Ok(segment)) = seen.inspected.get(&(key, stored.name.id))
+                && !given_up.contains(&stored.name.id)
                 && seen
                     .log_ends
                     .get(&key)
@@ -175,5 +190,15 @@ pub fn losses(seen: &Observation, key: &Key) -> Vec<Finding> {
         seen.shortening(key)
             .map(|text| finding(Kind::Shortened, text)),
     );
+    let replaced = seen.replaced(key);
+    let offsets =
+        (replaced.iter().map(|it| it.start).min()).zip(replaced.iter().map(|it| it.end - 1).max());
+    if let Some((first, last)) = offsets {
+        let text = format!(
+            "{topic}-{}, offsets {first} to {last}: the bucket has records of an earlier log, whose offsets were given out again",
+            key.1
+        );
+        losses.push(finding(Kind::Replaced, text));
+    }
     losses
 }

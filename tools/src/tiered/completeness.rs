@@ -10,8 +10,9 @@ use client::{note, terminal};
 use engine::verify::{Finding, Kind};
 use protocol::ids::Offset;
 use remote::inventory::Stored;
-use remote::restore::{StoredLog, Survey, gaps};
+use remote::restore::{StoredLog, Survey};
 use remote::{Suffix, block_on};
+use tiering::gaps;
 
 use super::bucket::{Bucket, Download, Selected};
 use crate::tool_error::ToolResult;

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::ops::Range;
+use std::sync::Arc;
 
 use client::{
     ClientIsolationLevel, ClientTopicMetadata, OffsetSpec, ResultsByPartition, ToolClusterClient,
@@ -14,7 +15,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{Offset, Uuid};
 use remote::inventory::Stored;
 use remote::{block_on, in_parallel};
-use tiering::{Index, Segment, State};
+use tiering::{Index, Segment, State, without_abandoned};
 
 use crate::tiered::bucket::{Bucket, by_topic};
 use crate::tiered::metadata_topic::MetadataTopic;
@@ -200,6 +201,31 @@ impl Observation {
             "{topic}-{} {state}, but the bucket has records up to {last_offset}",
             key.1
         ))
+    }
+
+    /// The unlisted segments that retention would keep, and whose offsets have other records in the log.
+    pub fn replaced(&self, key: &Key) -> Vec<Arc<Segment>> {
+        let (Some(index), Some(offsets)) = (self.after.get(key), self.remote_offsets.get(key))
+        else {
+            return Vec::new();
+        };
+        let all = (self.inspected).range((*key, Uuid::ZERO)..=(*key, Uuid([u8::MAX; 16])));
+        let mut all = Vec::from_iter(all.flat_map(|it| it.1).cloned().map(Arc::new));
+        let kept = without_abandoned(all.clone());
+        let kept = BTreeSet::from_iter(kept.iter().map(|it| it.id.uuid));
+        let has_other_epoch = |it: &Segment| {
+            let last = it.end - 1;
+            index
+                .finished_after(last)
+                .any(|listed| listed.start <= last)
+                && index.find(it.last_epoch(), last).is_none()
+        };
+        all.retain(|it| {
+            it.end > offsets.start
+                && self.states(key, it.id.uuid) == [None; 2]
+                && (!kept.contains(&it.id.uuid) || has_other_epoch(it))
+        });
+        all
     }
 
     /// The remote offsets for which the metadata has no segment.

@@ -42,6 +42,9 @@ pub fn remaining(seen: &Observation, allows_gaps: bool) -> Vec<String> {
                     "An existing log is not replaced: stop its producers, do not delete the topic, and see \
                      docs/restore.md."
                 }
+                Kind::Replaced if !allows_gaps => {
+                    "See docs/restore.md, or accept the loss with --allow-gaps."
+                }
                 _ if seen.untiered.contains(key) => "Set that, and repeat the command.",
                 _ if allows_gaps || seen.unchecked.contains_key(key) => continue,
                 _ => "Put the objects back, or accept the loss with --allow-gaps.",

@@ -59,7 +59,7 @@ pub struct Options {
     /// A setting of the topics. May be repeated. Without one for retention nothing expires.
     #[arg(long, value_name = "NAME=VALUE")]
     config: Vec<String>,
-    /// Also restore topics with missing or damaged segments.
+    /// Also restore topics with missing, damaged or replaced segments.
     #[arg(long)]
     allow_gaps: bool,
     /// Only print the plan and have the cluster validate it. This is the default.
@@ -97,8 +97,8 @@ pub fn run(options: &Options, out: &mut dyn Write) -> ToolResult {
     }
     if !options.allow_gaps && requests.iter().any(|it| it.1) {
         return Err(ToolError::message(
-            "Segments are missing or damaged. Put their objects back, or restore the rest with --allow-gaps. Nothing \
-             was changed.",
+            "Segments are missing or damaged, or replaced by later uploads. Put their objects back, see docs/restore.md for \
+             replaced ones, or restore the rest with --allow-gaps. Nothing was changed.",
         ));
     }
     let mut seen = match known.is_empty() {

@@ -15,7 +15,7 @@ use crate::tool_error::{ToolError, ToolResult};
 pub struct Plan {
     /// Without settings and a replication factor.
     pub topic: CreatableTopic<'static>,
-    /// Whether segments are missing or damaged.
+    /// Whether segments are missing, damaged or replaced.
     pub has_gaps: bool,
 }
 
@@ -58,7 +58,7 @@ impl Plan {
             let survey = block_on(Survey::of(store, stored.copied().unwrap_or_default()))?;
             print(index, &survey, out)?;
             topic.chiplog_end_offsets.push(survey.end().0);
-            has_gaps |= !survey.damaged.is_empty();
+            has_gaps |= !survey.damaged.is_empty() || survey.abandoned > 0;
             if let Some(log) = survey.log {
                 has_gaps |= !log.gaps.is_empty();
                 let (epoch, producer) = (
@@ -98,7 +98,7 @@ fn print(index: i32, survey: &Survey, out: &mut dyn Write) -> io::Result<()> {
     }
     if survey.abandoned > 0 {
         line(format!(
-            "segments left out, since their offsets were written again: {}",
+            "REPLACED segments left out, since their offsets were written again: {}",
             survey.abandoned
         ))?;
     }

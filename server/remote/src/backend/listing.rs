@@ -90,6 +90,13 @@ impl Listing {
         page.map(drop)
     }
 
+    /// Also true if the service ignores `start-after`.
+    pub async fn has_key_after(&self, prefix: &str, key: &str) -> Result<bool, Cause> {
+        let position = Position::StartAfter(key.to_owned());
+        let page = self.page(prefix, &position, Some("1")).await?;
+        Ok(page.is_truncated() || !page.contents.is_empty())
+    }
+
     async fn page(
         &self,
         prefix: &str,
