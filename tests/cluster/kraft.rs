@@ -8,6 +8,7 @@ mod cordons;
 mod credentials;
 mod eligible_replicas;
 mod features;
+mod formatted_by_kafka_4_4;
 mod forwarding;
 mod growth;
 mod host_names;

@@ -8,7 +8,6 @@ use crate::directory::meta_properties::MetaProperties;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::metadata_log_files::snapshot::{self, MetadataSnapshotId};
-use protocol::ids::{LeaderEpoch, Offset};
 use std::io;
 use std::path::Path;
 
@@ -37,11 +36,7 @@ impl FormattedLogDirectoryFiles<'_> {
         if let Some(batches) = self.voters_snapshot {
             let log = path.join(format!("{METADATA_TOPIC}-0"));
             disk::make_directories(&log)?;
-            let id = MetadataSnapshotId {
-                epoch: LeaderEpoch(0),
-                offset: Offset::ZERO,
-            };
-            snapshot::write(&log, id, batches)?;
+            snapshot::write(&log, MetadataSnapshotId::FIRST, batches)?;
             atomic_file::sync_directory(path)?;
         }
         self.identity.write(path)

@@ -28,6 +28,12 @@ pub struct MetadataSnapshotId {
 }
 
 impl MetadataSnapshotId {
+    /// That of the snapshot which the formatting of a controller writes.
+    pub const FIRST: Self = Self {
+        epoch: LeaderEpoch(0),
+        offset: Offset::ZERO,
+    };
+
     /// The id in a file's name, and the rest of the name.
     pub(crate) fn parse(name: &str) -> Option<(Self, &str)> {
         let (offset, rest) = (name.get(..20)?, name.get(20..)?.strip_prefix('-')?);
@@ -80,6 +86,11 @@ pub fn write(directory: &Path, id: MetadataSnapshotId, batches: &[u8]) -> io::Re
         let _ = disk::remove_file(&partial);
     }
     written.and_then(|()| sync_directory(directory))
+}
+
+/// The file of a snapshot.
+pub fn path(directory: &Path, id: MetadataSnapshotId) -> PathBuf {
+    id.path(directory, SUFFIX)
 }
 
 /// The size of a snapshot in bytes.

@@ -4,14 +4,21 @@
 //! A standalone node records itself in `quorum-state` as the leader and the only voter. Blocks on the disk, and
 //! changes nothing.
 
+use std::ops::ControlFlow;
+
 use config::ValidatedConfigValues;
 use config::kraft::why_no_controllers;
 use config::kraft_controller::may_mean_to_join;
 use engine::MetadataLogPresenceOnDisk;
 use engine::directory::format::BOOTSTRAP_CHECKPOINT;
+use engine::directory::preview;
+use engine::metadata_log_files::snapshot::{self, MetadataSnapshotId};
+use protocol::batch::control::ControlRecordType;
 use protocol::ids::BrokerId;
 
-use super::locate_metadata_log::{LogDirLayoutError, LogDirsScanResult, MetadataLogLocation};
+use super::locate_metadata_log::{
+    LogDirLayoutError, LogDirsScanResult, MetadataLogLocation, ScannedLogDir,
+};
 use super::quorum_copy::quorum_state_in;
 
 /// Why the settings and the directories are of different modes.
@@ -67,11 +74,7 @@ impl LogDirsScanResult {
         let why = why_no_controllers(values);
         if let Ok(location) = decision {
             let directory = &self.directories[location.metadata];
-            let is_formatted = directory.path.join(BOOTSTRAP_CHECKPOINT).exists();
-            let has_voters = directory
-                .found()
-                .is_some_and(|it| it.metadata_log != MetadataLogPresenceOnDisk::None);
-            if is_formatted && !has_voters && may_mean_to_join(values.given()) {
+            if is_formatted_without_voters(directory) && may_mean_to_join(values.given()) {
                 return Err(StandaloneOrKraftLogDirError::FormattedToJoin(
                     directory.name(),
                 ));
@@ -117,4 +120,21 @@ impl LogDirsScanResult {
             Err(StandaloneOrKraftLogDirError::StandaloneLog(it.name()))
         })
     }
+}
+
+/// Whether no node has run in a directory whose formatting has named no first voters.
+fn is_formatted_without_voters(directory: &ScannedLogDir) -> bool {
+    let found = directory.found();
+    if found.is_none_or(|it| it.metadata_log == MetadataLogPresenceOnDisk::None) {
+        return directory.path.join(BOOTSTRAP_CHECKPOINT).exists();
+    }
+    // Kafka 4.4 writes the snapshot at offset 0 also without voters.
+    let (log, mut has_voters) = (preview::metadata_log(&directory.path), false);
+    let read = snapshot::read(&log, MetadataSnapshotId::FIRST, &mut |batch| {
+        let records = batch.records().into_iter().flatten().map_while(Result::ok);
+        let mut kinds = records.filter_map(|it| ControlRecordType::from_key(it.key?));
+        has_voters |= kinds.any(|it| it == ControlRecordType::KraftVoters);
+        ControlFlow::Continue(())
+    });
+    read.is_ok() && !has_voters && quorum_state_in(directory).is_none()
 }

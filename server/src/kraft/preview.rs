@@ -56,7 +56,9 @@ impl MetadataPreview {
     /// Reads the metadata log in a log directory, if that has one. Blocking.
     pub fn read(log_directory: &Path) -> Option<Self> {
         let (log, mut found) = (preview::metadata_log(log_directory), Self::empty());
-        if let Some(id) = preview::newest_snapshot(&log).ok()? {
+        // The snapshot at offset 0 has no committed state.
+        let newest = preview::newest_snapshot(&log).ok()?;
+        if let Some(id) = newest.filter(|id| id.offset > Offset::ZERO) {
             let read = snapshot::read(&log, id, &mut |batch| {
                 found.apply_batch(batch);
                 ControlFlow::Continue(())

@@ -30,16 +30,22 @@ const MIGRATION_STATES: [i8; 2] = [1, 2];
 /// A commit that takes this long is logged.
 const SLOW_COMMIT_MIN: Duration = Duration::from_secs(2);
 
+/// What the formatting of this node has left for a new cluster: see `metadata/kraft/bootstrap`.
+pub struct KraftBootstrapRecords {
+    pub records: Vec<MetadataRecord>,
+    /// The log has begun without them, and only the images of the first voters have them.
+    pub are_missing_in_log: Cell<bool>,
+}
+
 pub struct KraftQuorumStore {
     voter: Rc<KraftVoterHandle>,
-    /// The records of `bootstrap.checkpoint`.
-    bootstrap: Vec<MetadataRecord>,
+    bootstrap: KraftBootstrapRecords,
     /// The last epoch whose first records are written.
     activated: Cell<LeaderEpoch>,
 }
 
 impl KraftQuorumStore {
-    pub fn new(voter: Rc<KraftVoterHandle>, bootstrap: Vec<MetadataRecord>) -> Self {
+    pub fn new(voter: Rc<KraftVoterHandle>, bootstrap: KraftBootstrapRecords) -> Self {
         Self {
             voter,
             bootstrap,
@@ -54,7 +60,14 @@ impl KraftQuorumStore {
             self.append_at_start(epoch, &[activation::abort_transaction()])
                 .await?;
         }
-        let first = activation::first_records(&self.image(), &self.bootstrap);
+        let bootstrap = &self.bootstrap;
+        let mut first = activation::first_records(&self.image(), &bootstrap.records);
+        if first.is_empty() && bootstrap.are_missing_in_log.get() {
+            tracing::info!(
+                "the metadata log lacks the levels and users of the snapshot at offset 0: writing them now"
+            );
+            first = activation::late_first_records(&self.image(), &bootstrap.records);
+        }
         if let Some(why) = why_not_supported(&apply(&self.image(), &first)?) {
             status
                 .node
@@ -62,6 +75,7 @@ impl KraftQuorumStore {
             return Err(ApiError::silent(ErrorCode::NotController));
         }
         self.append_at_start(epoch, &first).await?;
+        bootstrap.are_missing_in_log.set(false);
         let elections = leadership::elect_missing_leaders(&status.decision_context(&self.image()));
         self.append_at_start(epoch, &elections).await?;
         self.activated.set(epoch);

@@ -22,7 +22,7 @@ use super::kraft_broker::{KraftThreadHandles, close_directories, new_status};
 use super::{BrokerStartOrRunError, shard_service_list, shard_threads};
 use crate::connection::registry;
 use crate::directories::{KraftLogDirOpener, LogDirectories};
-use crate::kraft::quorum_store::KraftQuorumStore;
+use crate::kraft::quorum_store::{KraftBootstrapRecords, KraftQuorumStore};
 use crate::kraft::voter::{KraftVoter, KraftVoterHandle, KraftVoterIdentity};
 use crate::kraft::{controller_timers, reload_controller_stores};
 use crate::listeners::accept::{self, BoundListener};
@@ -45,7 +45,7 @@ struct KraftControllerThreadArgs {
     node: Arc<SharedNodeState>,
     voter: KraftVoter,
     settings: KraftControllerSettings,
-    bootstrap: Vec<MetadataRecord>,
+    bootstrap: KraftBootstrapRecords,
     listeners: Vec<BoundListener>,
     endpoints: Vec<AdvertisedEndpoint>,
 }
@@ -138,7 +138,10 @@ pub(super) fn start(
             .collect(),
     };
     let minimum = config.values.count(MIN_INSYNC_REPLICAS);
-    let bootstrap = with_first_minimum(read_bootstrap(log.directory())?, minimum);
+    let bootstrap = KraftBootstrapRecords {
+        records: with_first_minimum(read_bootstrap(log.directory())?, minimum),
+        are_missing_in_log: bootstrap::are_missing_in(&log).into(),
+    };
     let unclean = config.values.flag("unclean.leader.election.enable");
     let controller = Arc::new(KraftControllerStatus::new(
         status.clone(),

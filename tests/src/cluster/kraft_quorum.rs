@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::ops::{Index, IndexMut};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::thread;
 
 use super::waits::is_running;
@@ -72,6 +72,8 @@ pub struct KraftQuorumOptions {
     pub cluster_id: Option<String>,
     /// More arguments of `kafka-storage format`.
     pub format_arguments: Vec<String>,
+    /// Changes the log directory of each controller after that.
+    pub after_format: Option<fn(&Path)>,
     /// More lines of the controllers' `server.properties`.
     pub properties: String,
 }
@@ -111,6 +113,7 @@ impl Default for KraftQuorumOptions {
             release_version: "3.9",
             cluster_id: None,
             format_arguments: Vec::new(),
+            after_format: None,
             properties: String::new(),
         }
     }
@@ -438,7 +441,7 @@ impl KraftQuorum {
             format.extend(["--initial-controllers", &voters]);
         }
         format.extend(options.format_arguments.iter().map(String::as_str));
-        setup.formatted(&format)
+        setup.formatted(&format).after_format(options.after_format)
     }
 
     /// Joins an entry for each controller's id and advertised address by commas.

@@ -26,6 +26,7 @@ pub struct Setup {
     pub(super) port: Option<u16>,
     /// Empty unless the directories are formatted before the first start.
     pub(super) format_arguments: Vec<String>,
+    pub(super) after_format: Option<fn(&Path)>,
 }
 
 impl Setup {
@@ -134,6 +135,12 @@ impl Setup {
     /// Formats the directories before the first start, with these arguments of `kafka-storage format`.
     pub fn formatted(mut self, arguments: &[&str]) -> Setup {
         self.format_arguments = arguments.iter().map(|word| (*word).into()).collect();
+        self
+    }
+
+    /// Calls `change` with the log directory, each time that it has been formatted.
+    pub fn after_format(mut self, change: Option<fn(&Path)>) -> Setup {
+        self.after_format = change;
         self
     }
 

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::command_line::{KAFKA_CLUSTER_ID, NodeLocation, kafka_properties};
+use super::command_line::{KAFKA_CLUSTER_ID, NodeLocation, kafka_properties, log_directory};
 use super::{Disk, KafkaRelease, Node, Setup, Target};
 use crate::java::{self, Tool};
 
@@ -59,6 +59,9 @@ pub(super) fn format(target: Target, place: &NodeLocation<'_>, setup: &Setup) {
             succeed(Command::new("sh").args(["-c", &tool]).args(&words));
         }
         _ => _ = java::run(Tool::Storage, &words[1..]).succeeded(),
+    }
+    if let Some(change) = setup.after_format {
+        change(&log_directory(place.directory));
     }
 }
 

@@ -1,5 +1,8 @@
-//! Reads the records that `kafka-storage format` has left for a new cluster, in the file `bootstrap.checkpoint` beside
-//! the metadata log: levels of features, and SCRAM credentials (KIP-900).
+//! Reads the records that `kafka-storage format` has left for a new cluster: levels of features, and SCRAM credentials
+//! (KIP-900). They are in the file `bootstrap.checkpoint` beside the metadata log, and from Kafka 4.4 on in the log's
+//! snapshot at offset 0 (KIP-1170).
+//!
+//! In either file they are no committed state: the first leader writes its own to the log.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -7,14 +10,17 @@ use std::path::{Path, PathBuf};
 
 use controller::features::level_max;
 use controller::image::METADATA_VERSION;
+use controller::kraft_control::activation;
 use controller::release_levels::{KAFKA_FEATURES, first_features, own_first_features};
 use controller::standalone_bootstrap::{
     METADATA_VERSION_LEVEL_DEFAULT, METADATA_VERSION_LEVEL_MAX,
 };
 use controller::{MetadataRecord, record_codec};
 use engine::directory::format::BOOTSTRAP_CHECKPOINT;
-use engine::metadata_log_files::snapshot;
+use engine::log::Log;
+use engine::metadata_log_files::snapshot::{self, MetadataSnapshotId};
 use protocol::batch::BatchView;
+use protocol::ids::Offset;
 
 /// The levels and credentials with which a standalone node begins the metadata log in `log_directory`. If the file is
 /// missing or cannot be read, they are the defaults of `level`. Blocking.
@@ -30,9 +36,8 @@ pub fn of_standalone(log_directory: &Path, level: i16) -> Vec<MetadataRecord> {
     let mut first = features(&credentials, level);
     credentials.retain(|record| matches!(record, MetadataRecord::UserScramCredential(_)));
     if !credentials.is_empty() {
-        let file = log_directory.with_file_name(BOOTSTRAP_CHECKPOINT);
-        let (file, credentials) = (file.display(), credentials.len());
-        tracing::info!(%file, credentials, "the new cluster begins with SCRAM credentials");
+        let (log, credentials) = (log_directory.display(), credentials.len());
+        tracing::info!(%log, credentials, "the new cluster begins with SCRAM credentials");
     }
     first.extend(credentials);
     first
@@ -64,9 +69,46 @@ fn features(formatted: &[MetadataRecord], level_without_file: i16) -> Vec<Metada
     )
 }
 
-/// All records of the file; none if it is missing. The error has its path and the cause. Blocking.
+/// The records of the snapshot at offset 0, or else of `bootstrap.checkpoint`; none if both are missing. The error has
+/// a path and the cause. Blocking.
 pub fn records(log_directory: &Path) -> Result<Vec<MetadataRecord>, (PathBuf, String)> {
-    let path = log_directory.with_file_name(BOOTSTRAP_CHECKPOINT);
+    match in_first_snapshot(log_directory) {
+        records if records.is_empty() => read(log_directory.with_file_name(BOOTSTRAP_CHECKPOINT)),
+        records => Ok(records),
+    }
+}
+
+/// Whether the log has begun without the records of its snapshot at offset 0, and no leader has written them since. Earlier
+/// releases took that snapshot for committed state, so the log's records depend on it. Blocking.
+pub fn are_missing_in(log: &Log) -> bool {
+    if log.log_start_offset() > Offset::ZERO || in_first_snapshot(log.directory()).is_empty() {
+        return false;
+    }
+    let mut are_missing = false;
+    // The replay of the log reports its damage.
+    let _ = log.replay(Offset::ZERO, &mut |batch| {
+        let mut records = Vec::new();
+        let _ = collect(batch, &mut records);
+        are_missing = match records.first() {
+            None => return ControlFlow::Continue(()),
+            // Old levels have no transactions.
+            Some(MetadataRecord::FeatureLevel(_)) => are_missing,
+            Some(first) => !activation::begins_first_records(first),
+        };
+        match are_missing {
+            true => ControlFlow::Continue(()),
+            false => ControlFlow::Break(()),
+        }
+    });
+    are_missing
+}
+
+/// None if the snapshot is damaged. That matters only while it is the newest one, and then its replay fails.
+fn in_first_snapshot(log_directory: &Path) -> Vec<MetadataRecord> {
+    read(snapshot::path(log_directory, MetadataSnapshotId::FIRST)).unwrap_or_default()
+}
+
+fn read(path: PathBuf) -> Result<Vec<MetadataRecord>, (PathBuf, String)> {
     let (mut records, mut failure) = (Vec::new(), None);
     let read = snapshot::read_file(&path, &mut |batch| {
         failure = collect(batch, &mut records).err();

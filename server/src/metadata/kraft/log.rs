@@ -223,12 +223,17 @@ impl StandaloneMetadataStore for KraftMetadataLog {
             None => bootstrap::of_standalone(log.directory(), self.level_of_new_cluster),
             Some(_) => Vec::new(),
         };
+        let late = bootstrap::are_missing_in(log).then(|| bootstrap::records(log.directory()));
         let (epoch, leader_change) =
             quorum::begin_epoch(log.directory(), self.epoch, &self.kraft, registration.id)?;
         self.epoch = epoch;
         self.append_blocking(leader_change)?;
         if self.loader.get_mut().in_transaction() {
             let _ = self.write_blocking(&[activation::abort_transaction()])?;
+        }
+        if let Some(Ok(bootstrap)) = late {
+            let records = activation::late_first_records(&self.image(), &bootstrap);
+            let _ = self.write_blocking(&records)?;
         }
         let log_end = self.quorum_end().map_or(Offset::ZERO, |(_, end)| end);
         let records = quorum::start_records(&self.image(), log_end, registration, first);

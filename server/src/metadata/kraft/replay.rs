@@ -15,6 +15,7 @@ use protocol::records::raft::KRaftVersionRecord;
 use protocol::wire::WireDecoder;
 
 use crate::clock;
+use crate::metadata::kraft::bootstrap;
 
 /// Why the metadata log cannot be replayed. The node cannot go on.
 #[derive(Debug, thiserror::Error)]
@@ -78,7 +79,7 @@ pub fn replay(cluster_id: &str, log: &mut Log) -> Result<ReplayedMetadata, Metad
 }
 
 /// Replays the snapshot at which the replay of a recovered log begins, if there is one. A log that ends
-/// before the snapshot is restarted at its end.
+/// before the snapshot is restarted at its end. Of the snapshot at offset 0 only the voters count: see `bootstrap`.
 pub fn replay_newest_snapshot(
     cluster_id: &str,
     log: &mut Log,
@@ -94,6 +95,10 @@ pub fn replay_newest_snapshot(
     let mut replayed = ReplayedMetadata::empty(cluster_id);
     if let Some(id) = newest {
         replayed = ReplayedMetadata::of_snapshot(cluster_id, log.directory(), id)?;
+        if id == MetadataSnapshotId::FIRST && !bootstrap::are_missing_in(log) {
+            replayed.loader = ReplayedMetadata::empty(cluster_id).loader;
+            replayed.loader.set_kraft_version(replayed.kraft.level);
+        }
         if log.log_end_offset() < id.offset {
             tracing::warn!(
                 log_end = log.log_end_offset().0,
