@@ -142,7 +142,7 @@ pub fn update(
     MetadataRecordsAndResponse::in_mode(mode, records, outcome)
 }
 
-/// Refuses all updates of a decision if one of them is refused, as version 2 of the request asks.
+/// Refuses all updates of a decision if one of them is refused, as Kafka 4 does.
 pub fn all_or_none(
     decision: MetadataRecordsAndResponse<FeatureUpdateResults>,
 ) -> Result<MetadataRecordsAndResponse<FeatureUpdateResults>, ApiError> {

@@ -11,8 +11,8 @@ use controller::elect_leaders::{
     self, ElectLeadersResults, ElectLeadersType, PartitionsToElect, elect_with_log_ends,
 };
 use controller::elr;
-use controller::features::{self, FeatureUpdate, FeatureUpdateResults};
-use controller::image::KRAFT_VERSION;
+use controller::features::{self, FeatureUpdate, FeatureUpdateResults, KAFKA_4_LEVEL_MIN};
+use controller::image::{KRAFT_VERSION, METADATA_VERSION};
 use controller::reassignments::{self, ReassignmentTarget, ReplicationFactorChange, in_progress};
 use controller::topics::CommitOrValidate;
 use controller::zookeeper::ReplicaAssignment;
@@ -151,7 +151,8 @@ pub async fn change_acls(
 /// What becomes of the other updates of a request if one is refused.
 #[derive(Clone, Copy)]
 pub enum FeatureUpdateScope {
-    EachAlone,
+    /// As in Kafka 3.9. At the levels of Kafka 4 none is applied, as in that release.
+    EachAloneBeforeKafka4,
     AllOrNone,
 }
 
@@ -188,9 +189,10 @@ pub async fn update_features(
                     *result = Err(error.clone());
                 }
             }
+            let is_of_kafka_4 = image.feature(METADATA_VERSION) >= Some(KAFKA_4_LEVEL_MIN);
             match scope {
-                FeatureUpdateScope::EachAlone => Ok(decision),
-                FeatureUpdateScope::AllOrNone => features::all_or_none(decision),
+                FeatureUpdateScope::EachAloneBeforeKafka4 if !is_of_kafka_4 => Ok(decision),
+                _ => features::all_or_none(decision),
             }
         });
         shard.send_request(METADATA_SHARD, change.by_controller())

@@ -367,6 +367,8 @@ impl<'a> RequestedFeatureUpdates<'a> {
             of_all.clone()?;
             match results.iter().find(|it| it.feature == name) {
                 Some(it) => ToolClientError::check(it.error_code, it.error_message.clone()),
+                // From version 2 on, all updates share one result.
+                None if results.is_empty() => Ok(()),
                 None => Err(ToolClientError::with_message(
                     ErrorCode::UnknownServerError,
                     format!("The controller response did not contain a result for feature {name}"),

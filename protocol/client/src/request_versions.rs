@@ -169,6 +169,6 @@ exchanges! {
     streams_group_describe::StreamsGroupDescribeRequest<'_> => StreamsGroupDescribeResponse<'static>, StreamsGroupDescribe, 0..=0;
     sync_group::SyncGroupRequest<'_> => SyncGroupResponse<'static>, SyncGroup, 0..=5;
     unregister_broker::UnregisterBrokerRequest => UnregisterBrokerResponse<'static>, UnregisterBroker, 0..=0;
-    update_features::UpdateFeaturesRequest<'_> => UpdateFeaturesResponse<'static>, UpdateFeatures, 1..=1;
+    update_features::UpdateFeaturesRequest<'_> => UpdateFeaturesResponse<'static>, UpdateFeatures, 1..=2;
     write_txn_markers::WriteTxnMarkersRequest<'_> => WriteTxnMarkersResponse<'static>, WriteTxnMarkers, 0..=1;
 }

@@ -28,7 +28,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let version = request.version();
     let scope = match version {
         ALL_OR_NONE_SINCE.. => FeatureUpdateScope::AllOrNone,
-        _ => FeatureUpdateScope::EachAlone,
+        _ => FeatureUpdateScope::EachAloneBeforeKafka4,
     };
     let changed = admin::update_features(&shard, updates.collect(), scope, mode).await;
     let response = UpdateFeaturesResponse {
