@@ -44,6 +44,10 @@ pub(crate) struct FollowerProgress {
     last_fetch: Option<(Instant, Offset)>,
     /// When it last had the whole log; none if that is too long ago.
     caught_up: Option<Instant>,
+    /// The highest high watermark that was read for it, and when that was first done.
+    sent_high_watermark: Option<(Offset, Instant)>,
+    /// The high watermark that it has received. A later fetch shows that, since fetches do not overlap.
+    pub(crate) high_watermark: Offset,
 }
 
 impl FollowerProgress {
@@ -57,6 +61,8 @@ impl FollowerProgress {
             fetched_as: BrokerEpoch::NONE,
             last_fetch: None,
             caught_up,
+            sent_high_watermark: None,
+            high_watermark: Offset::ZERO,
         }
     }
 
@@ -91,6 +97,7 @@ impl FollowerProgress {
         if self.fetched_as != BrokerEpoch::NONE && fetch.broker_epoch > self.fetched_as {
             (self.last_fetch, self.caught_up) = (None, None);
         }
+        self.confirm_high_watermark(fetch.at);
         self.fetched_as = fetch.broker_epoch;
         self.log_start = fetch.log_start;
         self.log_end = fetch.log_end.min(leader_end);
@@ -107,6 +114,7 @@ impl FollowerProgress {
 
     /// The follower fetched again at `at`, and nothing had changed since its fetch before.
     pub(crate) fn on_unchanged_fetch(&mut self, at: Instant) {
+        self.confirm_high_watermark(at);
         let Some((last, leader_end)) = &mut self.last_fetch else {
             return;
         };
@@ -115,6 +123,14 @@ impl FollowerProgress {
             if self.log_end == *leader_end {
                 self.caught_up = Some(at);
             }
+        }
+    }
+
+    /// The response to its present fetch has this high watermark.
+    pub(crate) fn on_response(&mut self, high_watermark: Offset, at: Instant) {
+        let sent = &mut self.sent_high_watermark;
+        if sent.is_none_or(|(sent, _)| sent < high_watermark) {
+            *sent = Some((high_watermark, at));
         }
     }
 
@@ -161,6 +177,12 @@ impl FollowerProgress {
         match self.fetched_as {
             BrokerEpoch::NONE => self.registered(),
             fetched_as => fetched_as,
+        }
+    }
+
+    fn confirm_high_watermark(&mut self, fetched_at: Instant) {
+        if let Some((sent, _)) = self.sent_high_watermark.filter(|(_, at)| *at < fetched_at) {
+            self.high_watermark = sent;
         }
     }
 

@@ -146,6 +146,13 @@ impl Leader {
         }
     }
 
+    /// The response to the present fetch of `broker` has the present high watermark.
+    pub fn on_follower_response(&mut self, broker: BrokerId, at: Instant) {
+        if let Some(follower) = self.followers.iter_mut().find(|it| it.broker == broker) {
+            follower.on_response(self.high_watermark, at);
+        }
+    }
+
     /// Proposes to remove the in-sync replicas that have not been caught up for `lag_max`
     /// (`replica.lag.time.max.ms`). To be called every half of it. Returns the new high watermark if it
     /// changed: it does not wait for late replicas outside.
@@ -266,6 +273,15 @@ impl Leader {
         behind
             .map(|it| it.broker)
             .filter(|id| self.isr.may_contain(*id))
+    }
+
+    /// The in-sync followers that have all records, and may not know yet how many are committed.
+    pub fn lacking_high_watermark(&self) -> impl Iterator<Item = BrokerId> {
+        let lacks = |it: &&FollowerProgress| {
+            it.log_end == self.log_end && it.high_watermark < self.high_watermark
+        };
+        let lacking = self.followers.iter().filter(lacks).map(|it| it.broker);
+        lacking.filter(|id| self.isr.committed().contains(id))
     }
 
     /// The change of the in-sync replicas to which the controller has not responded yet. It must not be sent
@@ -482,6 +498,26 @@ mod tests {
             isr,
             partition_epoch: PartitionEpoch(partition_epoch),
         }
+    }
+
+    #[test]
+    fn a_follower_has_the_high_watermark_once_it_fetches_after_the_response() {
+        let mut it = Partition::new(&ALL, 2, 0, 5);
+        let lacking = |it: &Partition| Vec::from_iter(it.leader.lacking_high_watermark());
+        it.fetch(FIRST, 5);
+        it.leader.on_follower_response(FIRST, it.now);
+        assert_eq!(it.fetch(SECOND, 5), Some(Offset(5)));
+        it.leader.on_follower_response(SECOND, it.now);
+        it.leader.on_unchanged_fetch(SECOND, it.now);
+        assert_eq!(lacking(&it), [FIRST, SECOND]);
+        it.now += Duration::from_millis(1);
+        it.leader.on_unchanged_fetch(SECOND, it.now);
+        it.fetch(FIRST, 5);
+        assert_eq!(lacking(&it), [FIRST], "its response had an earlier one");
+        it.leader.on_follower_response(FIRST, it.now);
+        it.now += Duration::from_millis(1);
+        it.fetch(FIRST, 5);
+        assert_eq!(lacking(&it), []);
     }
 
     #[test]

@@ -21,6 +21,7 @@ pub(crate) mod fetch_session_changes;
 pub(crate) mod fetch_watcher;
 mod flush_log;
 pub(crate) mod follower_next_step;
+mod hand_over_high_watermark;
 pub(crate) mod kafka_error;
 mod log_ownership;
 pub(crate) mod offline;

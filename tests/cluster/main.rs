@@ -4,6 +4,7 @@
 mod controller;
 mod coordinators;
 mod first_client;
+mod hand_over;
 mod kraft;
 mod metadata;
 mod old_data;

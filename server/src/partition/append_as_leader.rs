@@ -49,6 +49,10 @@ impl ValidationQueue {
         self.is_preparing
     }
 
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
     fn next_unless_paused(&mut self) -> Option<AppendAwaitingValidation> {
         self.waiting.pop_front_if(|_| !self.is_paused)
     }

@@ -338,6 +338,9 @@ impl FetchShardRequest {
             }
             (Some(_), ReadAttempt::Repeated) => {}
         }
+        if let Some(follower) = self.follower {
+            planned.result.is_hand_over = partition.on_read_by_follower(follower.broker);
+        }
         if is_held_back(shard, partition, self.follower) {
             return Ok(PartitionReadPlan::warm(planned.result));
         }
@@ -415,6 +418,7 @@ fn bounds(partition: &Partition, isolation: FetchIsolation) -> Result<LogReadRes
         aborted: None,
         available_bytes: 0,
         is_throttled: false,
+        is_hand_over: false,
         store_wait: None,
         slice: None,
         copy: None,

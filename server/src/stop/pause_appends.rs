@@ -3,8 +3,8 @@
 //! The broker learns of the new leaders only after their election. What it appends until then is lost with acks=1.
 //! With acks=all it is rejected although the new leader may have it, and the producer's retry can store it twice.
 //! A retry after the restart can even end the producer, since a snapshot has only the last batch of each producer.
-//! So new appends wait, and the controller is asked once the earlier ones are committed. A partition rejects the
-//! waiting appends when it gets another leader; none of them is stored.
+//! So new appends wait, and the controller is asked once the earlier ones are committed and the followers know that.
+//! A partition rejects the waiting appends when it gets another leader; none of them is stored.
 //!
 //! Leaderships that were not handed over end after a second pause, while the followers are still connected.
 
@@ -15,14 +15,14 @@ use crate::partition::Partition;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
-/// How long the controlled shutdown waits for the followers to fetch the last appends.
-const COMMITTED_WITHIN: Duration = Duration::from_millis(500);
+/// How long the controlled shutdown waits for the followers to fetch the last appends, and then the high watermark.
+const FETCHED_WITHIN: Duration = Duration::from_millis(500);
 /// How long appends wait for another leader after that. The controller may be unavailable.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 const LOOK_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Requests a shard to pause the partitions whose leadership is about to end. It responds when their appends are
-/// committed, or after [`COMMITTED_WITHIN`].
+/// committed and their followers know that, or have not fetched for [`FETCHED_WITHIN`].
 #[derive(Clone, Copy)]
 pub(super) enum PauseAppendsShardRequest {
     UntilElection,
@@ -40,6 +40,7 @@ impl ShardRequest for PauseAppendsShardRequest {
         paused.iter().for_each(|it| it.pause_appends());
         ring::spawn(async move {
             wait_until_committed(&paused).await;
+            send_high_watermarks(&paused).await;
             match self {
                 Self::UntilElection => {
                     done.put(());
@@ -56,17 +57,37 @@ impl ShardRequest for PauseAppendsShardRequest {
 }
 
 async fn wait_until_committed(paused: &[Rc<Partition>]) {
-    let deadline = ring::timer::now() + COMMITTED_WITHIN;
-    let count_uncommitted = || paused.iter().filter(|it| it.has_uncommitted()).count();
-    while count_uncommitted() > 0 && ring::timer::now() < deadline {
-        ring::timer::sleep(LOOK_INTERVAL).await;
-    }
-    if let partitions @ 1.. = count_uncommitted() {
+    if let partitions @ 1.. = wait_while(paused, Partition::has_uncommitted).await {
         tracing::warn!(
             partitions,
             "ending leaderships with uncommitted records: an in-sync replica has not fetched them in {} ms",
-            COMMITTED_WITHIN.as_millis()
+            FETCHED_WITHIN.as_millis()
         );
+    }
+}
+
+async fn send_high_watermarks(paused: &[Rc<Partition>]) {
+    let unsent = paused.iter().filter(|it| it.has_unsent_high_watermark());
+    unsent.for_each(|it| it.wake_watches());
+    if let partitions @ 1.. = wait_while(paused, Partition::has_unsent_high_watermark).await {
+        tracing::warn!(
+            partitions,
+            "an in-sync replica has not fetched the high watermark in {} ms: if it is elected, it hides the last \
+             records until min.insync.replicas replicas are in sync",
+            FETCHED_WITHIN.as_millis()
+        );
+    }
+}
+
+/// Returns the number of partitions that are still pending after [`FETCHED_WITHIN`].
+async fn wait_while(paused: &[Rc<Partition>], is_pending: fn(&Partition) -> bool) -> usize {
+    let deadline = ring::timer::now() + FETCHED_WITHIN;
+    loop {
+        let pending = paused.iter().filter(|it| is_pending(it)).count();
+        if pending == 0 || ring::timer::now() >= deadline {
+            return pending;
+        }
+        ring::timer::sleep(LOOK_INTERVAL).await;
     }
 }
 

@@ -34,6 +34,8 @@ pub struct LogReadResult {
     pub available_bytes: u64,
     /// Whether the records count for the limit of throttled partitions.
     pub is_throttled: bool,
+    /// Whether the follower needs this high watermark because the leadership is about to end.
+    pub is_hand_over: bool,
     /// Why records that are only in the store are not returned yet.
     pub store_wait: Option<StoreWait>,
     pub slice: Option<RecordSlice>,
@@ -58,6 +60,7 @@ impl LogReadResult {
             aborted: None,
             available_bytes: 0,
             is_throttled: false,
+            is_hand_over: false,
             store_wait: None,
             slice: None,
             copy: None,
@@ -82,6 +85,6 @@ impl LogReadResult {
     pub fn is_urgent(&self) -> bool {
         let is_sent_on = self.nearer_replica.is_some();
         let has_failed = self.error != ErrorCode::None && self.store_wait.is_none();
-        has_failed || self.diverging.is_some() || is_sent_on
+        has_failed || self.diverging.is_some() || is_sent_on || self.is_hand_over
     }
 }
