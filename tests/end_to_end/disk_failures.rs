@@ -115,32 +115,31 @@ fn a_full_disk_loses_no_acknowledged_records() -> io::Result<()> {
 fn reserved_blocks_are_given_back_well_before_the_disk_is_full() -> io::Result<()> {
     // Fast producers could fill the rest in a second.
     reserved_blocks_are_given_back_after(|ballast| {
-        fallocate(ballast, FallocateFlags::empty(), 0, 1200 * MIB as u64).expect("it fits");
+        fallocate(ballast, FallocateFlags::empty(), 0, 1300 * MIB as u64).expect("it fits");
     })
 }
 
 #[test]
 fn reserved_blocks_are_given_back_when_the_disk_gets_full() -> io::Result<()> {
     reserved_blocks_are_given_back_after(|ballast| {
-        let most = 2048 * MIB as u64;
-        fallocate(&ballast, FallocateFlags::empty(), 0, most).expect("it fits");
-        let rest = ballast.write_all_at(&vec![0; 128 * MIB], most);
-        assert_eq!(rest.unwrap_err().kind(), io::ErrorKind::StorageFull);
+        // It keeps the blocks that it has got.
+        let all = fallocate(ballast, FallocateFlags::empty(), 0, 4096 * MIB as u64);
+        assert_eq!(all, Err(rustix::io::Errno::NOSPC));
     })
 }
 
 fn reserved_blocks_are_given_back_after(fill: fn(fs::File)) -> io::Result<()> {
-    let setup = Setup::new().set("log.segment.bytes", &(8 * MIB).to_string());
-    let node = Node::start_with(setup.on(Disk::Small {
-        bytes: 2176 * MIB as u64,
-    }));
-    if node.target() == Target::Kafka {
-        // Kafka reserves nothing.
+    let Some(disk) = LoopDisk::mount_of("ext4", 2440 * MIB as u64) else {
         return Ok(());
-    }
+    };
+    let setup = Setup::new()
+        .of(Target::Chiplog)
+        .set("log.segment.bytes", &(8 * MIB).to_string())
+        .set("log.dirs", &disk.log_directory().display().to_string());
+    let node = Node::start_with(setup);
     node.create_topic(TOPIC, 1);
     let mut client = node.connect();
-    let directory = node.log_directory().join(format!("{TOPIC}-0"));
+    let directory = disk.log_directory().join(format!("{TOPIC}-0"));
     let has_reserved_blocks = || {
         let entries = fs::read_dir(&directory).expect("the log exists");
         let mut files = entries.filter_map(|entry| entry.ok()?.metadata().ok());
@@ -156,7 +155,7 @@ fn reserved_blocks_are_given_back_after(fill: fn(fs::File)) -> io::Result<()> {
         produce();
     }
 
-    fill(fs::File::create(node.log_directory().join("ballast"))?);
+    fill(fs::File::create(disk.log_directory().join("ballast"))?);
     // A log that is only quiet keeps its blocks for 30 s.
     reach("the blocks are free", Duration::from_secs(20), || {
         (!has_reserved_blocks()).then_some(())

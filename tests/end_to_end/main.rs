@@ -51,6 +51,7 @@ mod prepared_transactions;
 mod record_durability;
 mod record_formats;
 mod record_validation;
+mod reserved_blocks;
 mod retention;
 mod round_trip;
 mod security;

@@ -1,8 +1,9 @@
-//! A file system of its own that a test can freeze: ext4 on a loop device. Needs root.
+//! A file system of its own that a test can freeze, on a loop device. Needs root.
 //!
 //! A shell mounts it and takes commands. When the test ends in any way, the shell's input ends, and it thaws and
 //! unmounts the file system.
 
+use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -12,7 +13,7 @@ use tempfile::TempDir;
 const SCRIPT: &str = r#"
 trap '' INT TERM HUP PIPE
 PATH=$PATH:/usr/sbin:/sbin
-cd "$1" && truncate -s 256M image && mkfs.ext4 -q image && mkdir disk || exit
+cd "$1" && truncate -s "$3" image && "mkfs.$2" -q image > /dev/null && mkdir disk || exit
 echo done
 mount -o loop image disk || exit
 echo done
@@ -33,11 +34,17 @@ pub struct LoopDisk {
 pub struct FreezeGuard<'a>(&'a mut LoopDisk);
 
 impl LoopDisk {
-    /// Creates and mounts a file system. If that is not permitted, reports the skip and returns `None`.
+    /// Creates and mounts a small ext4. If that is not permitted, reports the skip and returns `None`.
     pub fn mount() -> Option<LoopDisk> {
+        LoopDisk::mount_of("ext4", 256 << 20)
+    }
+
+    /// The same with a type and a size. The image takes only the space that is written.
+    pub fn mount_of(file_system: &str, bytes: u64) -> Option<LoopDisk> {
         let directory = TempDir::new().expect("a temporary directory can be made");
         let mut command = Command::new("sh");
         command.args(["-c", SCRIPT, "sh"]).arg(directory.path());
+        command.args([file_system, &bytes.to_string()]);
         let started = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut shell = started.expect("sh can be started");
         let mut disk = LoopDisk {
@@ -48,7 +55,9 @@ impl LoopDisk {
         assert!(disk.is_done(), "the image of a file system can be written");
         let is_mounted = disk.is_done();
         if !is_mounted {
-            test_support::skip("mounting a loop device is not permitted here");
+            test_support::skip(&format!(
+                "{file_system} cannot be mounted from a loop device here"
+            ));
         }
         is_mounted.then_some(disk)
     }
@@ -56,6 +65,14 @@ impl LoopDisk {
     /// The path for a log directory on the file system.
     pub fn log_directory(&self) -> PathBuf {
         self.directory.path().join("disk/data")
+    }
+
+    /// The bytes that `df` shows as available, once all changes are written.
+    pub fn available_bytes(&self) -> u64 {
+        let root = File::open(self.directory.path().join("disk")).expect("it is mounted");
+        rustix::fs::syncfs(&root).expect("the file system can be written");
+        let found = rustix::fs::fstatvfs(&root).expect("it has a size");
+        found.f_bavail * found.f_frsize
     }
 
     /// The path for a log directory on another file system.

@@ -32,6 +32,7 @@ pub struct File {
     pub(crate) descriptor: SharedFd,
     pub(crate) write_path: RingOrInlineWriteMode,
     reads_lock: bool,
+    gains_by_reserving: bool,
     cache: Arc<CacheState>,
 }
 
@@ -64,6 +65,7 @@ impl File {
             descriptor,
             write_path: access.write_path,
             reads_lock: access.reads_lock,
+            gains_by_reserving: access.gains_by_reserving,
             cache: Arc::default(),
         }
     }
@@ -71,6 +73,12 @@ impl File {
     /// The file system that contains the file.
     pub fn disk(&self) -> MountedFileSystem {
         self.descriptor.disk().expect("a file has a disk")
+    }
+
+    /// Whether its file system is known to suit blocks of [`FallocateMode::KeepSize`], and to free the unused ones
+    /// when the file is truncated.
+    pub fn gains_by_reserving(&self) -> bool {
+        self.gains_by_reserving
     }
 
     /// Overrides the write path chosen for the file system.

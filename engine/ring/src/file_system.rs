@@ -20,6 +20,9 @@ struct FileSystemProfile {
     inline: InlineFileWritePolicy,
     /// Whether reads of cached pages wait for the lock that a write holds.
     reads_lock: bool,
+    /// Whether appends into reserved blocks were measured (docs/benchmarks.md, "Ten minutes"), and a truncation frees
+    /// those that were not used.
+    gains_by_reserving: bool,
 }
 
 /// When a file system is written on the calling thread.
@@ -48,26 +51,31 @@ const TABLE: [FileSystemProfile; 3] = [
         magic: 0xEF53,
         inline: InlineFileWritePolicy::OnRequest,
         reads_lock: false,
+        gains_by_reserving: true,
     },
     // XFS. The same: 0.51 and 0.76 s/GB, p99.9 0.11 and 0.35 ms; 16 KiB: 1.6 and 2.4 s/GB.
     FileSystemProfile {
         magic: 0x5846_5342,
         inline: InlineFileWritePolicy::OnRequest,
         reads_lock: true,
+        gains_by_reserving: true,
     },
-    // tmpfs. In memory, so writes do not block.
+    // tmpfs. In memory, so writes do not block, and reserved blocks would only take memory.
     FileSystemProfile {
         magic: 0x0102_1994,
         inline: InlineFileWritePolicy::Always,
         reads_lock: false,
+        gains_by_reserving: false,
     },
 ];
 
-/// Not measured, so use the path that never blocks.
+/// Not measured, so use the path that never blocks, and reserve nothing: btrfs keeps a whole reserved extent for as long as
+/// a part of it has data, and overlays, FUSE and NFS hide which file system has the blocks.
 const UNKNOWN: FileSystemProfile = FileSystemProfile {
     magic: 0,
     inline: InlineFileWritePolicy::Never,
     reads_lock: false,
+    gains_by_reserving: false,
 };
 
 fn row(magic: i64) -> &'static FileSystemProfile {
@@ -82,6 +90,7 @@ fn row(magic: i64) -> &'static FileSystemProfile {
 pub(crate) struct FileSystemIoStrategy {
     pub(crate) write_path: RingOrInlineWriteMode,
     pub(crate) reads_lock: bool,
+    pub(crate) gains_by_reserving: bool,
 }
 
 /// The access to the file system that contains `descriptor`.
@@ -111,6 +120,7 @@ pub(crate) fn of(descriptor: &SharedFd) -> FileSystemIoStrategy {
     FileSystemIoStrategy {
         write_path,
         reads_lock: row.reads_lock,
+        gains_by_reserving: row.gains_by_reserving,
     }
 }
 

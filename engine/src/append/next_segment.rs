@@ -58,8 +58,7 @@ pub(crate) struct UnnamedFiles {
 impl Log {
     /// Begins to prepare the next segment if it is needed within seconds after a write of `bytes`.
     pub(crate) fn prepare_next_segment(&mut self, bytes: u64, recent_bytes: u64, now: TimestampMs) {
-        // Nothing would take the space back from the metadata log.
-        if recent_bytes == 0 || &*self.topic_partition.topic == METADATA_TOPIC {
+        if recent_bytes == 0 || !self.prepares_segments() {
             return;
         }
         self.next_segment.take_if(|next| next.is_retry_due(now));
@@ -95,7 +94,7 @@ impl Log {
     pub(super) fn may_roll_early(&self, now: TimestampMs) -> bool {
         match &self.next_segment {
             Some(next) => next.early_end.is_some() && next.ready().is_none() && next.is_running(),
-            None => self.write_rate.is_newly_busy(now),
+            None => self.write_rate.is_newly_busy(now) && self.prepares_segments(),
         }
     }
 
@@ -103,6 +102,13 @@ impl Log {
     pub(super) fn rolls_early_before(&self, end: u64) -> bool {
         let early_end = self.next_segment.as_ref().and_then(NextSegment::early_end);
         early_end.is_some_and(|early_end| end > early_end)
+    }
+
+    fn prepares_segments(&self) -> bool {
+        // The tests of this crate run on tmpfs.
+        let gains = self.segments.active.file.shared().gains_by_reserving() || cfg!(test);
+        // Nothing would take the space back from the metadata log.
+        gains && &*self.topic_partition.topic != METADATA_TOPIC
     }
 
     /// Where a fast log should leave its active segment: at the end of its reserved blocks.

@@ -2,7 +2,8 @@
 //!
 //! On ext4 an append into blocks that are not reserved waits while writeback allocates others for the same file, and
 //! that may have to read the device. Reserved blocks do not count for a file's length, so readers and recovery do not
-//! see them. They are only an optimisation: no error here fails a write.
+//! see them. They are only an optimisation: no error here fails a write. They are reserved only on file systems that give
+//! them back ([`File::gains_by_reserving`]).
 
 use crate::append::next_segment::NextSegment;
 use crate::append::write::PlannedLogWrite;

@@ -19,6 +19,8 @@ const FOR_CHECK: &[(&str, &str)] = &[
     ("command -v ip", "iproute2"),
     ("command -v unshare && command -v mount", "util-linux mount"),
     ("command -v mkfs.ext4", "e2fsprogs"),
+    ("command -v mkfs.xfs", "xfsprogs"),
+    ("command -v mkfs.btrfs", "btrfs-progs"),
     ("command -v patchelf", "patchelf"),
     (
         "command -v mmdebstrap && test -e /usr/share/keyrings/debian-archive-keyring.gpg",

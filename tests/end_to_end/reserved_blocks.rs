@@ -1,0 +1,78 @@
+//! Shows: after a burst, a stop or a crash leaves no more space used than the segments have, on each file system.
+//! Blocks are reserved only on those that give them back.
+
+use std::fs;
+
+use chiplog_tests::loop_disk::LoopDisk;
+use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::raw::{batch, produce_to};
+
+const MIB: u64 = 1 << 20;
+/// Indexes, the metadata log, the node's reserve of free space, and what the file system needs for them.
+const OTHER_BYTES_MAX: u64 = 16 * MIB;
+
+#[test]
+fn ext4_gives_reserved_blocks_back() {
+    assert_no_space_is_lost("ext4", Reserves::Yes);
+}
+
+#[test]
+fn xfs_gives_reserved_blocks_back() {
+    assert_no_space_is_lost("xfs", Reserves::Yes);
+}
+
+#[test]
+fn nothing_is_reserved_on_btrfs() {
+    assert_no_space_is_lost("btrfs", Reserves::No);
+}
+
+#[derive(PartialEq)]
+enum Reserves {
+    Yes,
+    No,
+}
+
+fn assert_no_space_is_lost(file_system: &str, reserves: Reserves) {
+    let Some(disk) = LoopDisk::mount_of(file_system, 8192 * MIB) else {
+        return;
+    };
+    let directory = disk.log_directory().display().to_string();
+    let mut node = Node::start_with(Setup::new().of(Target::Chiplog).set("log.dirs", &directory));
+    let available_at_first = disk.available_bytes();
+    let mut written = 0;
+    let lost = |written: u64| (available_at_first - disk.available_bytes()).saturating_sub(written);
+    let ends: [fn(&mut Node); 2] = [|node| _ = node.stop(), Node::kill];
+    for (topic, end) in ["stopped", "killed"].into_iter().zip(ends) {
+        node.create_topic(topic, 1);
+        let (mut client, records) = (node.connect(), batch(&[&vec![7; 1_000_000]]));
+        let segments = || {
+            let files = fs::read_dir(disk.log_directory().join(format!("{topic}-0"))).unwrap();
+            let paths = files.map(|it| it.unwrap().path());
+            paths
+                .filter(|it| it.extension().is_some_and(|it| it == "log"))
+                .count()
+        };
+        // A fast log rolls early, into its reserved blocks.
+        for count in 0.. {
+            if count >= 24 && (reserves == Reserves::No || segments() > 1) {
+                break;
+            }
+            assert!(count < 500, "{topic} has not rolled");
+            assert_eq!(
+                produce_to(&mut client, topic, &records).unwrap(),
+                (0, count)
+            );
+            written += records.len() as u64;
+        }
+        if reserves == Reserves::Yes {
+            assert!(lost(written) > 100 * MIB, "{topic} has reserved blocks");
+        }
+        end(&mut node);
+        node.start_again();
+        let lost = lost(written);
+        assert!(
+            lost < OTHER_BYTES_MAX,
+            "{topic}: {lost} bytes are used besides the {written} of the segments"
+        );
+    }
+}
