@@ -13,6 +13,9 @@ use crate::record_codec::CORDONS_LEVEL_MIN;
 /// The name of a broker's setting.
 pub const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
 
+const LEVEL_TOO_LOW: &str = "The cordoned.log.dirs configuration value cannot be set because it requires \
+                             metadata.version >= 4.3-IV0";
+
 /// Whether the cluster's metadata.version has cordoned directories.
 pub fn are_recorded(image: &MetadataImage) -> bool {
     image.feature(METADATA_VERSION) >= Some(CORDONS_LEVEL_MIN)
@@ -65,9 +68,12 @@ pub(crate) fn check_level(image: &MetadataImage, key: &str) -> Result<(), ApiErr
     if key != CORDONED_LOG_DIRS || are_recorded(image) || image.is_of_zookeeper() {
         return Ok(());
     }
-    let text = "The cordoned.log.dirs configuration value cannot be set because it requires \
-                metadata.version >= 4.3-IV0";
-    Err(ApiError::new(ErrorCode::InvalidConfig, text))
+    Err(ApiError::new(ErrorCode::InvalidConfig, LEVEL_TOO_LOW))
+}
+
+/// Whether an error is that of a cluster whose metadata.version has no cordoned directories.
+pub fn needs_higher_level(error: &ApiError) -> bool {
+    error.message.as_deref() == Some(LEVEL_TOO_LOW)
 }
 
 /// Refuses new replicas that a client has put on a broker without an uncordoned directory (KAFKA-20832).

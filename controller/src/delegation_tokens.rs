@@ -26,7 +26,7 @@ pub const RENEWERS_MAX: usize = 100;
 /// The number of expired tokens that one decision removes.
 const REMOVED_TOGETHER_MAX: usize = 1000;
 /// The level of `metadata.version` that has records for tokens: 3.6-IV2.
-const RECORDS_SINCE: i16 = 14;
+pub const RECORDS_SINCE: i16 = 14;
 
 /// The settings `delegation.token.max.lifetime.ms` and `delegation.token.expiry.time.ms`.
 #[derive(Clone, Copy, Debug)]

@@ -136,14 +136,15 @@ struct ScramUserAlterationResult {
     result: Result<(), ScramAlterationError>,
 }
 
+/// The level of metadata.version that added the records (3.5-IV2).
+pub const LEVEL_MIN: i16 = 11;
+
 /// Decides on all alterations of a request, which lists deletions first. An `Err` is the error of the
 /// whole request.
 pub fn alter(
     image: &MetadataImage,
     alterations: &[ScramAlteration],
 ) -> Result<MetadataRecordsAndResponse<ScramResultsByUser>, ApiError> {
-    /// The level of metadata.version that added the records (3.5-IV2).
-    const LEVEL_MIN: i16 = 11;
     if (image.feature(crate::image::METADATA_VERSION)).is_some_and(|level| level < LEVEL_MIN) {
         let text = "The current metadata.version does not support SCRAM";
         return Err(ApiError::new(ErrorCode::UnsupportedVersion, text));

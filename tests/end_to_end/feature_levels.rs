@@ -147,6 +147,71 @@ fn version_2_of_update_features_applies_all_or_none() {
 }
 
 #[test]
+fn a_refused_downgrade_changes_no_feature() {
+    const UPDATE_FEATURES: i16 = 57;
+    const INVALID_UPDATE_VERSION: i16 = 95;
+    let node = standalone("4.3");
+    let levels = || run(&node, "features describe").succeeded();
+    let before = levels();
+    let refused = run(&node, "features downgrade --release-version 3.9");
+    assert_eq!(refused.exit, 1, "{refused:?}");
+    assert_eq!(levels(), before);
+    // The tools of Kafka 3.9 send version 1.
+    let mut body = Body::new().i32(5000).count(2);
+    for (name, level) in [("metadata.version", 21), ("group.version", 0)] {
+        body = body.compact(name).i16(level).i8(2).tags();
+    }
+    let error = ask(&node, (UPDATE_FEATURES, 1), body.i8(0)).i16();
+    assert_eq!((error, levels()), (INVALID_UPDATE_VERSION, before));
+}
+
+#[test]
+fn the_tool_changes_all_features_or_none_at_older_levels_too() {
+    let node = standalone("3.9");
+    let upgrade = "features upgrade --metadata 4.3 --feature share.version=2";
+    assert_eq!(run(&node, upgrade).exit, 1);
+    assert_level(&node, "3.9-IV0");
+}
+
+#[test]
+fn the_log_names_the_command_that_turns_a_needed_feature_on() {
+    const CONSUMER_GROUP_HEARTBEAT: i16 = 68;
+    const SHARE_FETCH: i16 = 78;
+    let node = standalone("3.9");
+    let assert_named = |what: &str, level: &str| {
+        node.wait_for_line(&[
+            what,
+            &format!("`chiplog features upgrade --feature {level}`"),
+        ]);
+    };
+    let member = Body::new()
+        .compact("g")
+        .compact("m")
+        .i32(0)
+        .i8(0)
+        .i8(0)
+        .i32(1000);
+    ask(
+        &node,
+        (CONSUMER_GROUP_HEARTBEAT, 0),
+        member.count(0).i8(0).count(0),
+    );
+    assert_named("the heartbeat of a consumer", "group.version=1");
+    for _ in 0..3 {
+        ask(&node, (SHARE_FETCH, 1), Body::new());
+    }
+    assert_named("a share consumer", "share.version=1");
+    run(&node, "share-groups --describe --group g");
+    assert_named("a share group", "share.version=1");
+    run(&node, "streams-groups --describe --group g");
+    assert_named("a streams group", "streams.version=1");
+    let cordon = "configs --alter --broker 0 --add-config cordoned.log.dirs=*";
+    assert_eq!(run(&node, cordon).exit, 1);
+    assert_named("to cordon", "metadata.version=30");
+    assert_eq!(node.output().matches("a share consumer").count(), 1);
+}
+
+#[test]
 fn resources_with_settings_are_listed_by_type() {
     const LIST_CONFIG_RESOURCES: i16 = 74;
     const UNSUPPORTED_VERSION: i16 = 35;

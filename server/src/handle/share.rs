@@ -45,7 +45,7 @@ impl Call<'_> {
     /// The checks before the body is decoded.
     fn check_frame(&self) -> Result<(), Refusal> {
         if self.shard.image().feature(SHARE_VERSION) < Some(1) {
-            let message = "Share groups are turned off: upgrade the feature share.version to 1.";
+            let message = "Share groups are turned off: run `chiplog features upgrade --feature share.version=1`.";
             return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
         }
         match self.request.frame.len() {

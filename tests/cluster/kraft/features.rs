@@ -2,12 +2,14 @@
 //! the oldest level that it supports it replicates with Kafka in both directions, and follows an upgrade. A static quorum
 //! becomes dynamic, and then replaces a voter's disk by itself.
 
-use chiplog_tests::cluster::{BrokerKind, KraftQuorumOptions, KraftRoles, KraftVoterSource};
+use chiplog_tests::cluster::{
+    BrokerKind, Cluster, KraftQuorumOptions, KraftRoles, KraftVoterSource,
+};
 use chiplog_tests::records::write;
 use chiplog_tests::state::{SOON, reach};
 
-use super::start_replicated;
 use super::voter_commands::{run, wait_for_voters};
+use super::{start_replicated, under};
 
 #[test]
 fn a_static_quorum_becomes_dynamic_and_a_new_disk_joins_it() {
@@ -38,6 +40,31 @@ fn a_static_quorum_becomes_dynamic_and_a_new_disk_joins_it() {
     // The followers fetch in the version of level 30.
     cluster.create_topic_on("t", &[1, 2, 3], 3);
     write(&cluster[1], "t", 0..3);
+}
+
+#[test]
+fn the_controllers_log_names_the_level_that_a_refused_change_needs() {
+    let quorum = KraftQuorumOptions {
+        kinds: vec![BrokerKind::Chiplog],
+        release_version: "3.4",
+        ..KraftQuorumOptions::default()
+    };
+    let cluster = Cluster::start(under(quorum, BrokerKind::Chiplog.with_ids([1])));
+    for (command, level) in [
+        (
+            "configs --alter --user u --add-config SCRAM-SHA-256=[password=secret]",
+            "metadata.version=11",
+        ),
+        (
+            "metadata-quorum remove-controller --controller-id 101 --controller-directory-id AAAAAAAAAAAAAAAAAAAAAg",
+            "kraft.version=1",
+        ),
+    ] {
+        let refused = run(&cluster[1], command);
+        assert_eq!(refused.exit, 1, "{refused:?}");
+        let remedy = format!("`chiplog features upgrade --feature {level}`");
+        cluster.quorum()[101].wait_for_line(&[&remedy]);
+    }
 }
 
 mod long {

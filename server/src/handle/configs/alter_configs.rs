@@ -35,6 +35,7 @@ use crate::handle::change_chunks::AdminRequestChunkIterator;
 use crate::handle::configs::listener_stores;
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
 use crate::handle::request_fields::config_resource;
+use crate::logging::feature_off;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::node::SharedNodeState;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -288,7 +289,7 @@ async fn alter(
             if resource.kind == BROKER_LOGGER {
                 return alter_log_levels(&node, resource, validate_only);
             }
-            let decided = decide(&node, image, resource)?;
+            let decided = decide(&node, image, resource).inspect_err(feature_off::log_cordon)?;
             if let Some(rejection) = &listeners_rejection
                 && resource.is_broker(node.broker_id)
             {

@@ -5,9 +5,11 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use controller::scram::{SaltedPassword, ScramAlteration, alter, credential};
+use controller::image::METADATA_VERSION;
+use controller::scram::{self, SaltedPassword, ScramAlteration, alter, credential};
 use controller::topics::{RECORDS_PER_REQUEST_MAX, too_large};
 use controller::{ApiError, ErrorMessageBudget};
+use protocol::error::ErrorCode;
 use protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
     AlterUserScramCredentialsResult,
@@ -15,6 +17,7 @@ use protocol::messages::alter_user_scram_credentials::{
 
 use crate::handle::error_fields::{code_of, message_of};
 use crate::handle::partition_walker::yield_between_steps;
+use crate::logging::feature_off;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -47,8 +50,17 @@ async fn altered<'a>(
     let alterations = alterations(body).await;
     let change =
         MetadataChangeShardRequest::new(move |image| alter(image, &alterations)).by_controller();
-    let results = shard.send_request(METADATA_SHARD, change).await?;
-    let results = results.into_iter();
+    let results = shard.send_request(METADATA_SHARD, change).await;
+    let results = results.inspect_err(|error| {
+        if error.code == ErrorCode::UnsupportedVersion {
+            feature_off::log_refusal(
+                "a change of SCRAM credentials",
+                METADATA_VERSION,
+                scram::LEVEL_MIN,
+            );
+        }
+    });
+    let results = results?.into_iter();
     let results = results.map(|(at, result)| user_result(user(body, at), result));
     Ok(results.collect())
 }

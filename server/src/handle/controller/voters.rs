@@ -13,6 +13,7 @@ use raft::{RaftListener, RaftReplicaKey, RaftVoterChange, RaftVoterChangeError, 
 
 use crate::inter_broker::broker_connection::{BrokerConnectionWithApiVersions, CONNECT_TIMEOUT};
 use crate::kraft::voter::KraftVoterHandle;
+use crate::logging::feature_off;
 use crate::logging::rate_limit::LineLimit;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -119,6 +120,10 @@ async fn wait_until_possible(
                     tracing::info!(wait_ms_max, %cause, "waiting to {change}{more}");
                 }
                 ring::timer::sleep(LOOK_INTERVAL).await;
+            }
+            Err(error) if error.code == ErrorCode::UnsupportedVersion => {
+                feature_off::log_refusal("a change of a static quorum's voters", KRAFT_VERSION, 1);
+                return Err(error);
             }
             result => return result.map(drop),
         }

@@ -76,7 +76,7 @@ async fn altered<'a>(
     body: AlterRequest<'a>,
 ) -> Result<Vec<AlteredTopic<'a>>, Refusal> {
     let (id, topics) = (&*body.group_id, body.topics);
-    call.check_group(AclOperation::Read, id)?;
+    call.check_administered_group(AclOperation::Read, id)?;
     check_count(topics.iter().map(|it| it.partitions.len().max(1)).sum())?;
     let found = find_topics(
         call,
@@ -128,7 +128,7 @@ async fn deleted<'a>(
     body: DeleteRequest<'a>,
 ) -> Result<Vec<DeletedTopic<'a>>, Refusal> {
     let (id, topics) = (&*body.group_id, body.topics);
-    call.check_group(AclOperation::Delete, id)?;
+    call.check_administered_group(AclOperation::Delete, id)?;
     check_count(topics.len())?;
     let found = find_topics(
         call,

@@ -51,7 +51,7 @@ async fn describe<'a>(
     group: &AskedGroup<'a>,
     named: usize,
 ) -> Result<Group<'a>, Refusal> {
-    call.check_group(AclOperation::Describe, &group.group_id)?;
+    call.check_administered_group(AclOperation::Describe, &group.group_id)?;
     check_count(named)?;
     let asked = match &group.topics {
         Some(topics) => Cow::Borrowed(topics),

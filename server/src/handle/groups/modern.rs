@@ -13,6 +13,7 @@ use protocol::error::ErrorCode;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::handle::partition_walker::yield_between_steps;
+use crate::logging::feature_off;
 use crate::logging::rate_limit::LineLimit;
 use crate::logging::text::Quoted;
 use crate::request::ApiRequest;
@@ -60,6 +61,27 @@ impl Call {
             Some(_) => Err(ErrorCode::UnsupportedVersion),
             None => self.authorizer.check(operation, AclResource::Group(id)),
         }
+    }
+
+    /// The same for an admin request. Tools try those of consumer groups first, and do not need them.
+    pub fn check_administered_group(
+        &self,
+        operation: AclOperation,
+        id: &str,
+    ) -> Result<(), ErrorCode> {
+        static LINES: LineLimit = LineLimit::few();
+        let kind = self.kind.name();
+        if self.kind != GroupType::Consumer
+            && let Some(reason) = self.why_disabled()
+            && let Some(more) = LINES.due(kind)
+        {
+            let (client_id, peer) = (self.request.client_id(), self.request.peer);
+            tracing::warn!(
+                group = %Quoted(id), client_id = %Quoted(&client_id), %peer, reason = %Quoted(&reason),
+                "refused a request about a {kind} group{more}"
+            );
+        }
+        self.check_group(operation, id)
     }
 
     /// Checks that the client may describe all of these topics.
@@ -141,9 +163,7 @@ impl Call {
                     .into(),
             )
         } else if self.shard.image().feature(feature).unwrap_or(0) < 1 {
-            Some(format!(
-                "the feature is off: run `chiplog features upgrade --feature {feature}=1`{otherwise}"
-            ))
+            Some(feature_off::remedy(feature, 1) + otherwise)
         } else {
             (!is_listed).then(|| format!("group.coordinator.rebalance.protocols lacks {name}"))
         }
@@ -207,7 +227,7 @@ macro_rules! respond_to_describe {
         let body = $call.request.body($request::decode)?;
         let describe = async |at: usize| {
             let id = &*body.group_ids[at];
-            $call.check_group(AclOperation::Describe, id)?;
+            $call.check_administered_group(AclOperation::Describe, id)?;
             let sent = $call.send(id, Request::$variant(id.to_owned()));
             let Response::$variant(mut group) = sent.await? else {
                 unreachable!("unexpected response to a description");

@@ -12,6 +12,7 @@ use config::listeners::SecurityProtocol;
 use controller::delegation_tokens::{
     self as decide, DelegationToken, DelegationTokenRenewOrExpire, NewDelegationToken, RENEWERS_MAX,
 };
+use controller::image::METADATA_VERSION;
 use protocol::error::ErrorCode;
 use protocol::messages::create_delegation_token::{
     CreateDelegationTokenRequest, CreateDelegationTokenResponse,
@@ -33,6 +34,7 @@ use crate::clock;
 use crate::delegation_tokens;
 use crate::entropy;
 use crate::handle::{error_responses, forward};
+use crate::logging::feature_off;
 use crate::logging::rate_limit::LineLimit;
 use crate::logging::text::Quoted;
 use crate::metadata::change::MetadataChangeShardRequest;
@@ -170,7 +172,13 @@ async fn create_token(
         MetadataChangeShardRequest::new(move |image| decide::create(image, lifetimes, &new, now));
     let created = shard.send_request(METADATA_SHARD, change).await;
     let token = created.map_err(|error| {
-        if let Some(reason) = &error.message
+        if error.code == ErrorCode::UnsupportedVersion {
+            feature_off::log_refusal(
+                "a delegation token",
+                METADATA_VERSION,
+                decide::RECORDS_SINCE,
+            );
+        } else if let Some(reason) = &error.message
             && let Some(more) = REJECTIONS.due((requester, reason))
         {
             let requester = Quoted(requester);
