@@ -9,6 +9,7 @@ mod constant_time;
 mod disk_calls;
 mod layers;
 mod links;
+mod new_clusters;
 mod shape;
 mod sources;
 mod traps;

@@ -80,7 +80,7 @@ fn refusal(settings: &NodeStorageSettings, policy: NewVolumePolicy) -> Option<St
     if settings.is_controller() && !settings.has_static_voters() {
         return Some(format!(
             "name all voters in KAFKA_CONTROLLER_QUORUM_VOTERS and set {FORMAT_NEW_VOLUME}=true. In a dynamic \
-             quorum, run `chiplog storage format` once for a first voter, or `chiplog container --format` for a later one"
+             quorum, run `chiplog storage format --release-version 4.3` once for a first voter, or `chiplog container --format` for a later one"
         ));
     }
     match policy {

@@ -19,8 +19,8 @@ use crate::step::{XtaskError, target_directory, workspace_root};
 /// The files in a server's directory, which is the working directory of its process.
 const CONFIGURATION: &str = "server.properties";
 const OUTPUT: &str = "output.log";
-/// A cluster of only chiplog has the groups of Kafka 4.
-const GROUP_FEATURES: [&str; 3] = ["group.version=1", "share.version=1", "streams.version=1"];
+/// A cluster of only chiplog has the features of Kafka 4.3.
+const NEWEST_LEVELS: [&str; 2] = ["--release-version", "4.3"];
 const PROCESS: &str = "process";
 /// A link to the command with which the cluster was created.
 const CHIPLOG: &str = "chiplog";
@@ -127,7 +127,7 @@ impl LocalClusterServer {
         fs::write(self.directory.join(CONFIGURATION), text).map_err(failed())?;
         match self.program {
             _ if layout.has_zookeeper() => Ok(()),
-            LocalClusterServerKind::CombinedNode { .. } => self.format_storage(&GROUP_FEATURES),
+            LocalClusterServerKind::CombinedNode { .. } => self.format_storage(&NEWEST_LEVELS),
             _ => self.format_storage(&[]),
         }
     }
@@ -256,7 +256,7 @@ impl LocalClusterServer {
         )
     }
 
-    fn format_storage(&self, features: &[&str]) -> Result<(), XtaskError> {
+    fn format_storage(&self, options: &[&str]) -> Result<(), XtaskError> {
         let mut command = match self.is_chiplog() {
             true => {
                 let mut command = Command::new(self.directory.join(CHIPLOG));
@@ -270,7 +270,7 @@ impl LocalClusterServer {
         let status = command
             .args(launch::FORMAT)
             .arg(CONFIGURATION)
-            .args(features.iter().flat_map(|it| ["--feature", it]))
+            .args(options)
             .current_dir(&self.directory)
             .stdout(output().map_err(XtaskError::at(&path))?)
             .stderr(output().map_err(XtaskError::at(&path))?)
