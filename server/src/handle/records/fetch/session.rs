@@ -556,6 +556,7 @@ mod tests {
             aborted: None,
             available_bytes: 0,
             is_throttled: false,
+            is_hand_over: false,
             slice: None,
             copy: None,
             converted: None,
