@@ -4,6 +4,7 @@
 //! In order of precedence: the settings of this broker, the default of all brokers, the file, the
 //! built-in defaults. Error messages are Kafka's.
 
+mod assignment_intervals;
 mod ignored_security;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -210,6 +211,7 @@ impl ServerConfig {
             (DynamicConfigScope::ClusterDefault, (_, all)) => all,
         };
         check_urls(settings, &stored)?;
+        assignment_intervals::check(self, settings, &stored)?;
         if self.authorizer.is_some() {
             authorizer::check_dynamic(settings, &stored)?;
         }
@@ -246,6 +248,7 @@ impl ServerConfig {
             for synonym in broker_synonyms(&name) {
                 given.remove(synonym);
             }
+            let text = assignment_intervals::clamped(self, &name, text);
             given.insert(name, text);
         }
         providers::check_dynamic(self.values.given(), &given)?;
@@ -451,6 +454,26 @@ mod tests {
             image.apply(&record).unwrap();
         }
         image
+    }
+
+    #[test]
+    fn an_assignment_interval_changes_within_its_bounds() {
+        let file = [("group.share.min.assignment.interval.ms", "500")];
+        let (config, none) = (ServerConfig::local(file).unwrap(), ConfigOverrides::new());
+        let check = |kind: &str, value: &str| {
+            let key = format!("group.{kind}.assignment.interval.ms");
+            let settings = [(key, value.to_owned())].into();
+            config.check_dynamic(&image(&[]), DynamicConfigScope::ClusterDefault, &settings)
+        };
+        for kind in ["consumer", "share", "streams"] {
+            assert_eq!(check(kind, "15000"), Ok(()));
+            let bound = format!("group.{kind}.max.assignment.interval.ms");
+            assert!(check(kind, "15001").unwrap_err().ends_with(&bound));
+        }
+        assert!(check("share", "499").is_err());
+        let stored = image(&[("", "group.share.assignment.interval.ms", "7")]);
+        let share = config.with_dynamic(&stored).groups.share;
+        assert_eq!(share.assignment_interval.value(&none), 500);
     }
 
     #[test]

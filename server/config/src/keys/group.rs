@@ -4,7 +4,7 @@ use protocol::config_key::ConfigKey;
 use protocol::config_key::ConfigType::{Boolean, Int, List, Long, Short, String as Text};
 use protocol::config_key::ConfigValidator::{Any, AtLeast, Between, ListOf, OneOfAnyCase};
 
-use super::{READ_ONLY, row};
+use super::{CLUSTER_WIDE, READ_ONLY, row};
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = &[
@@ -38,7 +38,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
         "The shortest session time-out a group may set (KIP-848)."),
     row("group.consumer.max.session.timeout.ms", Int, Some("60000"), AtLeast(1), READ_ONLY,
         "The longest session time-out a group may set (KIP-848)."),
-    row("group.consumer.assignment.interval.ms", Int, Some("1000"), AtLeast(0), READ_ONLY,
+    row("group.consumer.assignment.interval.ms", Int, Some("1000"), AtLeast(0), CLUSTER_WIDE,
         "The shortest time between two target assignments of a consumer group (KIP-848)."),
     row("group.consumer.min.assignment.interval.ms", Int, Some("0"), AtLeast(0), READ_ONLY,
         "The shortest assignment interval a group may set (KIP-848)."),

@@ -6,11 +6,11 @@ use protocol::config_key::ConfigKey;
 use protocol::config_key::ConfigType::{Int, Short};
 use protocol::config_key::ConfigValidator::{AtLeast, Between};
 
-use super::{READ_ONLY, row};
+use super::{CLUSTER_WIDE, READ_ONLY, row};
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = &[
-    row("group.share.assignment.interval.ms", Int, Some("1000"), AtLeast(0), READ_ONLY,
+    row("group.share.assignment.interval.ms", Int, Some("1000"), AtLeast(0), CLUSTER_WIDE,
         "The shortest time between two target assignments of a share group."),
     row("group.share.min.assignment.interval.ms", Int, Some("0"), AtLeast(0), READ_ONLY,
         "The shortest assignment interval a share group may set."),
@@ -28,7 +28,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
         "The highest limit on locks a share group may set."),
     row("group.share.max.share.sessions", Int, Some("2000"), AtLeast(1), READ_ONLY,
         "How many share consumers may fetch from this broker."),
-    row("group.streams.assignment.interval.ms", Int, Some("1000"), AtLeast(0), READ_ONLY,
+    row("group.streams.assignment.interval.ms", Int, Some("1000"), AtLeast(0), CLUSTER_WIDE,
         "The shortest time between two target assignments of a streams group."),
     row("group.streams.min.assignment.interval.ms", Int, Some("0"), AtLeast(0), READ_ONLY,
         "The shortest assignment interval a streams group may set."),
@@ -69,7 +69,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("share.coordinator.state.topic.replication.factor", Short, Some("3"), AtLeast(1), READ_ONLY,
         "Replicas of `__share_group_state`. If not set, at most those of `__consumer_offsets`."),
     row("share.coordinator.state.topic.segment.bytes", Int, Some("104857600"), AtLeast(1), READ_ONLY,
-        "Size of a segment of `__share_group_state`."),
+        "Size of a segment of `__share_group_state`. A value below 1048588 counts as that, so that each snapshot fits."),
     row("share.coordinator.write.timeout.ms", Int, Some("5000"), AtLeast(1), READ_ONLY,
         "Time within which the state of a share partition has to be written."),
 ];
