@@ -1,5 +1,6 @@
 //! Shows: librdkafka uses consumer groups (KIP-848), also beside classic members and across a restart.
 
+mod large;
 mod limits;
 mod long;
 

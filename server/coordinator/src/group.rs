@@ -61,7 +61,7 @@ use deadlines::{DeadlineQueue, GroupTimerDeadline};
 use heartbeat_and_leave::on_session_alarm;
 use large_commit::LargeOffsetCommits;
 use modern::{AnyGroup, dispatch};
-pub use modern::{GroupType, Partition, State};
+pub use modern::{Assignment, GroupType, Partition, State, Targets};
 use pending_write::PendingGroupWrite;
 use rebalance::{complete_if_all_joined, on_join_alarm, on_sync_alarm};
 use request::{GroupCoordinatorRequest as Request, GroupCoordinatorResponse as Response};
@@ -86,7 +86,7 @@ pub struct GroupCoordinator {
 }
 
 /// What the server does for the coordinator, besides appends and responses.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub enum Effect {
     /// Writes a line to the log.
     Log(logged_events::GroupRebalanceLogMessage),
@@ -94,6 +94,8 @@ pub enum Effect {
     CountRebalance(GroupType),
     /// Calls the share coordinators for a group, and then [`GroupCoordinator::on_share_state`].
     ShareState(Rc<str>, share::StateChange),
+    /// Runs a group's assignor on another thread, and then calls [`GroupCoordinator::on_assigned`].
+    Assign(Rc<str>, Assignment),
 }
 
 type ModernById = BTreeMap<Rc<str>, AnyGroup>;

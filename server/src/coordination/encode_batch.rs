@@ -1,7 +1,7 @@
 //! Encodes a coordinator's records as a batch for its internal topic.
 
 use bytes::Bytes;
-use coordinator::state_machine::CoordinatorAppend;
+use coordinator::state_machine::{CoordinatorAppend, CoordinatorRecord};
 use protocol::batch::{BatchBuilder, BatchOptions, Compression, NewRecord};
 use protocol::ids::TimestampMs;
 
@@ -18,8 +18,17 @@ pub fn batch_of(append: &CoordinatorAppend, now: TimestampMs, compression: Compr
         options.base_sequence = 0;
         options.transactional = true;
     }
+    Bytes::from(builder_of(&append.records, now, options).finish())
+}
+
+/// Returns a batch with the records, before its compression.
+pub fn builder_of<'a>(
+    records: impl IntoIterator<Item = &'a CoordinatorRecord>,
+    now: TimestampMs,
+    options: BatchOptions,
+) -> BatchBuilder {
     let mut batch = BatchBuilder::new(options);
-    for record in &append.records {
+    for record in records {
         batch.append(&NewRecord {
             timestamp: now,
             key: Some(&record.key),
@@ -27,5 +36,5 @@ pub fn batch_of(append: &CoordinatorAppend, now: TimestampMs, compression: Compr
             ..Default::default()
         });
     }
-    Bytes::from(batch.finish())
+    batch
 }

@@ -7,11 +7,15 @@ use std::sync::{Arc, Weak};
 
 use controller::MetadataImage;
 use controller::image::{ConfigResourceType, GROUP_VERSION, METADATA_VERSION, TopicImage};
-use coordinator::group::cluster::{Cluster, Timing, Topic, topic_hash};
+use coordinator::group::cluster::{Cluster, Timing, Topic, TopicSnapshot, topic_hash};
 use coordinator::group::{GroupType, streams};
-use protocol::ids::{BrokerId, Uuid};
+use coordinator::state_machine::CoordinatorRecord;
+use engine::config::TopicCompressionConfig;
+use protocol::batch::BatchOptions;
+use protocol::ids::{BrokerId, TimestampMs, Uuid};
 use protocol::topic_name::CONSUMER_OFFSETS;
 
+use super::encode_batch::builder_of;
 use crate::shard::Shard;
 
 /// The level 4.0-IV0 of `metadata.version`.
@@ -68,10 +72,12 @@ impl Cluster for ShardCluster {
     }
 
     fn topic(&self, name: &str) -> Option<Topic> {
-        self.shard.image().topic(name).map(|it| Topic {
-            id: it.id,
-            partitions: it.partitions.len() as i32,
-        })
+        topic_in(&self.shard.image(), name)
+    }
+
+    fn snapshot(&self) -> TopicSnapshot {
+        let image = self.shard.image();
+        Box::new(move |name| topic_in(&image, name))
     }
 
     fn topic_name(&self, id: Uuid) -> Option<String> {
@@ -121,7 +127,8 @@ impl Cluster for ShardCluster {
     }
 
     fn timing(&self, kind: GroupType, group: &str) -> Timing {
-        let (settings, image) = (&self.shard.config.groups, self.shard.image());
+        let (live, image) = (self.shard.live(), self.shard.image());
+        let settings = &live.groups;
         let overrides = image.overrides(ConfigResourceType::Group, group);
         macro_rules! timing {
             ($settings:expr) => {
@@ -158,9 +165,36 @@ impl Cluster for ShardCluster {
         })
     }
 
+    fn fits_into_batch(&self, records: &[&CoordinatorRecord]) -> bool {
+        let (node, image) = (&self.shard.node, self.shard.image());
+        let own = self.shard.config.groups.offsets_compression.into();
+        let fits = |encoding| {
+            let records = records.iter().copied();
+            let batch = builder_of(records, TimestampMs(0), BatchOptions::default());
+            batch.finish_with(encoding).len() <= self.batch_bytes_max()
+        };
+        // The log checks the size before and after it applies the topic's codec.
+        fits(own)
+            && match node
+                .topic_settings(&image, CONSUMER_OFFSETS)
+                .log
+                .compression
+            {
+                TopicCompressionConfig::Producer => true,
+                TopicCompressionConfig::Always(encoding) => fits(encoding),
+            }
+    }
+
     fn is_kafka_4(&self) -> bool {
         let image = self.shard.image();
         image.feature(METADATA_VERSION) >= Some(KAFKA_4_LEVEL)
             || image.feature(GROUP_VERSION) > Some(0)
     }
+}
+
+fn topic_in(image: &MetadataImage, name: &str) -> Option<Topic> {
+    image.topic(name).map(|it| Topic {
+        id: it.id,
+        partitions: it.partitions.len() as i32,
+    })
 }

@@ -75,6 +75,19 @@ impl HostedCoordinatorStateMachine for GroupCoordinator {
                     change,
                 ));
             }
+            Effect::Assign(group, assignment) => {
+                // Not on the computing threads, since large appends wait for those.
+                let (computed, driver) = (
+                    ring::offload_concurrent(move || assignment.run()),
+                    driver.clone(),
+                );
+                ring::spawn(async move {
+                    let targets = computed.await;
+                    driver.report_effect(move |groups, now, out| {
+                        groups.on_assigned(now, &group, targets, out)
+                    });
+                });
+            }
         }
     }
 }

@@ -100,6 +100,9 @@ fn reason(kind: RebalanceCauseKind) -> String {
         RebalanceCauseKind::RevocationMissed => {
             "a member did not give up partitions within its rebalance timeout (max.poll.interval.ms)"
         }
+        RebalanceCauseKind::RecordTooLarge => {
+            "a member was removed: its subscription or assignment exceeds max.message.bytes of __consumer_offsets"
+        }
         RebalanceCauseKind::TopicsChanged => "its topics have changed",
         RebalanceCauseKind::Initialized => "new partitions have got their share state",
         RebalanceCauseKind::StandbysChanged => "streams.num.standby.replicas has changed",

@@ -147,10 +147,39 @@ fn partition_added_to_shared_topic() {
     assert_eq!(first_offset_of_added_partition(&start()), 0);
 }
 
+#[test]
+fn a_reset_of_all_topics_moves_a_partition_that_was_added_to_an_empty_group() {
+    let node = start();
+    let added = queue(&node, "grown", 1).with_number(1);
+    let produce = add_partition(&node);
+    node.connect().ask(PRODUCE, 7, &produce);
+    assert_eq!(added.lag(&node), 1);
+    let reset = "share-groups --group grown --reset-offsets --all-topics --to-latest --execute";
+    run(&node, reset).succeeded();
+    assert_eq!(added.lag(&node), 0);
+    added.join(&node, "a");
+    node.connect().ask(PRODUCE, 7, &produce);
+    assert_eq!(session(&node, &added, "a").acquire(), [(1, 1, 1)]);
+}
+
 /// Writes to a new partition of a subscribed topic, and returns the offset at which the group begins.
 pub fn first_offset_of_added_partition(node: &Node) -> i64 {
     let first = topic(node, "grown");
     first.join(node, "a");
+    let (produce, mut client) = (add_partition(node), node.connect());
+    client.ask(PRODUCE, 7, &produce);
+    let added = first.with_number(1);
+    added.join(node, "a");
+    let mut a = session(node, &added, "a");
+    let (start, ..) = reach("a record is acquired", SOON, || {
+        client.ask(PRODUCE, 7, &produce);
+        a.fetch(Fetch::ANY).acquired.first().copied()
+    });
+    start
+}
+
+/// Gives the topic `grown` a second partition, and returns a request that writes a record to it.
+fn add_partition(node: &Node) -> Body {
     run(node, "topics --alter --topic grown --partitions 2").succeeded();
     let mut client = node.connect();
     reach("the partition exists", SOON, || {
@@ -162,16 +191,7 @@ pub fn first_offset_of_added_partition(node: &Node) -> i64 {
         .i32(30_000)
         .i32(1)
         .string("grown");
-    let produce = head.i32(1).i32(1).bytes(&batch(&[b"job"]));
-    client.ask(PRODUCE, 7, &produce);
-    let added = first.with_number(1);
-    added.join(node, "a");
-    let mut a = session(node, &added, "a");
-    let (start, ..) = reach("a record is acquired", SOON, || {
-        client.ask(PRODUCE, 7, &produce);
-        a.fetch(Fetch::ANY).acquired.first().copied()
-    });
-    start
+    head.i32(1).i32(1).bytes(&batch(&[b"job"]))
 }
 
 #[test]

@@ -4,6 +4,10 @@ use protocol::checksum::xxh3;
 use protocol::ids::Uuid;
 
 use super::{GroupType, streams};
+use crate::state_machine::CoordinatorRecord;
+
+/// Finds a topic by its name, in one version of the metadata and on any thread.
+pub type TopicSnapshot = Box<dyn Fn(&str) -> Option<Topic> + Send>;
 
 /// The current metadata. It does not change during an event.
 pub trait Cluster {
@@ -13,6 +17,8 @@ pub trait Cluster {
     fn topics_fingerprint(&self) -> u64;
     /// The topic of this name.
     fn topic(&self, name: &str) -> Option<Topic>;
+    /// The present topics. It takes no time that grows with their number.
+    fn snapshot(&self) -> TopicSnapshot;
     /// The name of the topic with this id.
     fn topic_name(&self, id: Uuid) -> Option<String>;
     /// The [`topic_hash`] of an existing topic.
@@ -23,6 +29,8 @@ pub trait Cluster {
     fn streams_options(&self, group: &str) -> streams::Options;
     /// `max.message.bytes` of the offsets topic.
     fn batch_bytes_max(&self) -> usize;
+    /// Whether a batch of these records is within that limit once it is compressed.
+    fn fits_into_batch(&self, records: &[&CoordinatorRecord]) -> bool;
     /// Whether the cluster has a feature of Kafka 4. Committed offsets then have their topic's id.
     fn is_kafka_4(&self) -> bool;
 }
@@ -64,6 +72,10 @@ impl Cluster for NoCluster {
         None
     }
 
+    fn snapshot(&self) -> TopicSnapshot {
+        Box::new(|_| None)
+    }
+
     fn topic_name(&self, _: Uuid) -> Option<String> {
         None
     }
@@ -86,6 +98,10 @@ impl Cluster for NoCluster {
 
     fn batch_bytes_max(&self) -> usize {
         1 << 20
+    }
+
+    fn fits_into_batch(&self, _: &[&CoordinatorRecord]) -> bool {
+        false
     }
 
     fn is_kafka_4(&self) -> bool {

@@ -21,6 +21,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use protocol::ids::TimestampMs;
 
@@ -77,7 +78,7 @@ impl Default for Settings {
 /// The topics that an expression matched.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Resolved {
-    topics: BTreeSet<String>,
+    topics: Arc<BTreeSet<String>>,
     /// The offset of the metadata.
     version: i64,
     at: TimestampMs,
@@ -100,7 +101,7 @@ struct Counts {
     holders: HashMap<Partition, usize>,
     statics: BTreeMap<String, Rc<str>>,
     /// Members with equal interests share one.
-    interests: BTreeMap<Rc<Interest>, usize>,
+    interests: BTreeMap<Arc<Interest>, usize>,
     /// The names of all of `interests`, and the number of those that have each name or expression.
     names_total: usize,
     names: BTreeMap<String, usize>,

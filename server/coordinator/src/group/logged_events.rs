@@ -79,6 +79,8 @@ pub enum RebalanceCauseKind {
     SyncMissed,
     /// It did not give up partitions within its rebalance timeout.
     RevocationMissed,
+    /// The log has refused the record of its subscription or assignment for its size.
+    RecordTooLarge,
     /// Its heartbeat has found that the subscribed topics have changed.
     TopicsChanged,
     /// Partitions that its heartbeat has found have got their share state.

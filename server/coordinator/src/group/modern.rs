@@ -2,7 +2,7 @@
 //! coordinator computes a target for that epoch, and each member moves to it by itself.
 //!
 //! A [`Kind`] adds what its members say and how their targets are computed. `lifecycle` creates, loads and ends groups,
-//! `membership` removes members, and `writes` stores the changes before their responses are sent.
+//! `membership` removes members, `targets` runs the assignor, and `writes` stores the changes before their responses are sent.
 //!
 //! Invariants: what the log has changes only in [`Group::apply`], which also replays it. The offsets are in the group's entry
 //! among the classic groups, which exists as long as this one and has no members.
@@ -13,8 +13,10 @@ mod membership;
 mod offsets;
 pub mod record;
 mod state;
+mod targets;
 #[cfg(test)]
 pub mod testing;
+mod too_large;
 mod writes;
 
 use std::any::Any;
@@ -36,9 +38,14 @@ use crate::state_machine::CoordinatorAction;
 use crate::time::CoordinatorPastEventTime;
 pub use lifecycle::Successor;
 pub use member::{Current, Held, Member, Progress, by_topic, owns_any};
-pub use membership::{JOIN, LEAVE, LEAVE_STATIC, NOT_SET, check_names, check_rules, is_blank};
+pub use membership::{
+    JOIN, LEAVE, LEAVE_STATIC, NOT_SET, WAITING_INTERVAL_MS, check_names, check_rules, is_blank,
+};
 pub use record::{Change, Records};
 pub use state::{GroupType, State};
+use targets::Computation;
+pub use targets::{Assignment, Targets};
+use too_large::Unnotified;
 pub use writes::Timer;
 use writes::Writes;
 
@@ -147,6 +154,8 @@ pub(super) struct Group<K: Kind> {
     pub members: BTreeMap<Rc<str>, Member<K::Subscription, K::Unit>>,
     /// Sorted, by member.
     pub targets: BTreeMap<Rc<str>, Vec<K::Unit>>,
+    computation: Option<Computation>,
+    unnotified: Unnotified,
     /// The version of the metadata for which the group's topics were checked.
     checked_version: Option<i64>,
     pub writes: Writes,
@@ -212,6 +221,8 @@ impl<K: Kind> Group<K> {
             assigned_at: None,
             members: BTreeMap::new(),
             targets: BTreeMap::new(),
+            computation: None,
+            unnotified: Unnotified::default(),
             checked_version: None,
             writes: Writes::default(),
             kind: K::default(),
@@ -274,23 +285,6 @@ impl<K: Kind> Group<K> {
             .push(CoordinatorAction::Effect(Effect::CountRebalance(K::TYPE)));
     }
 
-    /// Records the sorted target of each member for the present epoch.
-    pub fn set_targets(
-        &mut self,
-        targets: Vec<(Rc<str>, Vec<K::Unit>)>,
-        context: &GroupEventContext<'_>,
-    ) {
-        for (id, target) in targets {
-            if self.targets.get(&id) != Some(&target) {
-                self.record(Change::Target(id, Some(target)));
-            }
-        }
-        self.record(Change::AssignmentEpoch(Some((
-            self.epoch,
-            Some(context.now.stamp()),
-        ))));
-    }
-
     /// Records a member's step. Returns whether it has changed.
     pub fn set_current(
         &mut self,
@@ -311,15 +305,6 @@ impl<K: Kind> Group<K> {
             );
         }
         true
-    }
-
-    /// Whether the target is behind the epoch, and the last one is old enough.
-    pub fn is_target_due(&self, context: &GroupEventContext<'_>) -> bool {
-        let is_old = |at: CoordinatorPastEventTime| {
-            let timing = context.cluster.timing(K::TYPE, &self.id);
-            at.age_ms(context.now) >= timing.assignment_interval_ms.into()
-        };
-        self.assignment_epoch < self.epoch && self.assigned_at.is_none_or(is_old)
     }
 
     pub fn len(&self) -> usize {

@@ -64,7 +64,7 @@ pub enum GroupCoordinatorRequest {
     ShareHeartbeat(Box<FromClient<ShareGroupHeartbeatRequest<'static>>>),
     /// ShareGroupDescribe for one group.
     ShareDescribe(String),
-    /// The partitions for which a share group has state.
+    /// The partitions in which a share group has a position.
     SharePartitions(String),
     /// AlterShareGroupOffsets for existing partitions.
     AlterShareOffsets(String, BTreeMap<Partition, Offset>),
@@ -125,6 +125,19 @@ impl GroupCoordinatorRequest {
         }
     }
 
+    /// The member that has sent such a request.
+    pub(super) fn member(&self) -> Option<&str> {
+        match self {
+            Self::Join(join) => Some(&join.request.member_id),
+            Self::Sync(body) => Some(&body.member_id),
+            Self::Heartbeat(body) => Some(&body.member_id),
+            Self::ShareHeartbeat(heartbeat) => Some(&heartbeat.request.member_id),
+            Self::StreamsHeartbeat(heartbeat) => Some(&heartbeat.request.member_id),
+            Self::ConsumerHeartbeat(heartbeat) => Some(&heartbeat.request.member_id),
+            _ => None,
+        }
+    }
+
     /// The response to such a request with an error.
     pub(super) fn failed(self, error: ErrorCode) -> GroupCoordinatorResponse {
         let response = match self {
@@ -176,8 +189,8 @@ pub enum GroupCoordinatorResponse {
     ShareHeartbeat(ShareGroupHeartbeatResponse<'static>),
     /// The group.
     ShareDescribe(share_group_describe::DescribedGroup<'static>),
-    /// The indexes of each topic; none if there is no such group.
-    SharePartitions(Vec<(Uuid, Vec<i32>)>),
+    /// Its topics; none if there is no such group.
+    SharePartitions(BTreeMap<Uuid, share::TopicPartitions>),
     /// For `AlterShareOffsets` and `DeleteShareOffsets`.
     ShareOffsets(share::Failures),
     /// The member's epoch and tasks.
@@ -212,6 +225,14 @@ impl GroupCoordinatorResponse {
             }),
             Self::Delete(_) => Self::Delete(error),
             _ => Self::Refused(error.into()),
+        }
+    }
+
+    /// The same with a message, if the response has a field for it.
+    pub(super) fn refused(self, refusal: &Refusal) -> Self {
+        match self.failed(refusal.0) {
+            Self::Refused(_) => Self::Refused(refusal.clone()),
+            classic => classic,
         }
     }
 }

@@ -20,7 +20,7 @@ pub struct GroupCoordinatorSettings {
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval: Duration,
     /// Maximum number of partitions of a commit, and of offsets in a check for expired ones, that
-    /// are processed at once.
+    /// are processed at once. It also bounds the assignments that are computed within an event.
     pub steps_max: usize,
     /// Those of consumer groups.
     pub consumer: super::consumer::Settings,

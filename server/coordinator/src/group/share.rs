@@ -16,6 +16,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use protocol::error::ErrorCode;
 
@@ -23,6 +24,7 @@ use super::context::GroupEventContext;
 use super::logged_events::RebalanceCause;
 use super::modern::{AnyGroup, Group, GroupType, Kind, State, decrement, increment};
 use super::request::GroupCoordinatorRequest as Request;
+pub use describe::TopicPartitions;
 use operation::{Backoff, Operation};
 pub use operation::{Failures, StateChange};
 use partitions::Partitions;
@@ -67,7 +69,7 @@ pub(super) struct Subscription {
     rack: Option<String>,
     client_id: String,
     client_host: String,
-    names: Rc<BTreeSet<String>>,
+    names: Arc<BTreeSet<String>>,
 }
 
 impl Kind for Share {

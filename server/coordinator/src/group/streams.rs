@@ -17,6 +17,7 @@ mod topology;
 
 use std::collections::HashMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use protocol::records::group::StreamsGroupMemberMetadataValue;
 
@@ -39,7 +40,7 @@ pub const TASKS_MAX: usize = 20_000;
 type StreamsGroup = Group<Streams>;
 type Subscription = StreamsGroupMemberMetadataValue<'static>;
 /// A role and the id of a subtopology, and the index of the partitions that the task reads.
-type Task = ((Role, Rc<str>), i32);
+type Task = ((Role, Arc<str>), i32);
 
 /// The settings that only streams groups have, and that each can override.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -74,7 +75,7 @@ pub(super) struct Basis {
 pub(super) struct Streams {
     topology: Option<Topology>,
     /// `None` until the first heartbeat after a load.
-    layout: Option<Rc<Layout>>,
+    layout: Option<Arc<Layout>>,
     holders: HashMap<Task, Vec<Rc<str>>>,
     /// The members that have an endpoint for interactive queries.
     endpoints: usize,
@@ -147,7 +148,7 @@ impl Kind for Streams {
     fn unit_of(&self, topic: &str, index: i32, _: &dyn Cluster) -> Option<Task> {
         let topology = self.topology.as_ref()?;
         let reader = &topology.value.subtopologies[*topology.readers.get(topic)?];
-        Some(((Role::Active, Rc::from(&*reader.subtopology_id)), index))
+        Some(((Role::Active, Arc::from(&*reader.subtopology_id)), index))
     }
 
     fn rebalance_timeout_ms(subscription: &Subscription) -> i32 {
@@ -174,7 +175,7 @@ impl Kind for Streams {
 /// Sorted tasks as a list for each of [`ROLES`], with one `entry` for each subtopology.
 fn by_role<'a, T>(
     tasks: impl IntoIterator<Item = &'a Task>,
-    entry: impl Fn((Role, Rc<str>), Vec<i32>) -> T,
+    entry: impl Fn((Role, Arc<str>), Vec<i32>) -> T,
 ) -> [Vec<T>; 3] {
     let mut lists = ROLES.map(|_| Vec::new());
     for (key, indexes) in by_topic(tasks) {
@@ -185,6 +186,6 @@ fn by_role<'a, T>(
 
 /// The tasks of one entry of such a list.
 fn tasks_of(role: Role, subtopology: &str, indexes: &[i32]) -> impl Iterator<Item = Task> {
-    let key = (role, Rc::from(subtopology));
+    let key = (role, Arc::from(subtopology));
     indexes.iter().map(move |it| (key.clone(), *it))
 }

@@ -1,6 +1,7 @@
 //! DescribeShareGroupOffsets: the start offsets that the share coordinators have stored, and the lag (KIP-932, KIP-1226).
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -8,9 +9,10 @@ use coordinator::group::GroupType;
 use coordinator::group::request::{
     GroupCoordinatorRequest as Request, GroupCoordinatorResponse as Response, Refusal,
 };
+use coordinator::group::share::TopicPartitions;
 use coordinator::share::state::{self, Key, Operation};
 use protocol::error::ErrorCode;
-use protocol::ids::PartitionIndex;
+use protocol::ids::{Offset, PartitionIndex, Uuid};
 use protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as AskedGroup,
     DescribeShareGroupOffsetsRequestTopic as AskedTopic, DescribeShareGroupOffsetsResponse,
@@ -28,6 +30,8 @@ use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
 const LAG_SINCE: i16 = 1;
+
+type Listed = BTreeMap<Uuid, TopicPartitions>;
 
 pub async fn handle(
     shard: Rc<Shard>,
@@ -53,9 +57,12 @@ async fn describe<'a>(
 ) -> Result<Group<'a>, Refusal> {
     call.check_administered_group(AclOperation::Describe, &group.group_id)?;
     check_count(named)?;
-    let asked = match &group.topics {
-        Some(topics) => Cow::Borrowed(topics),
-        None => Cow::Owned(visible_topics(call, &group.group_id).await?),
+    let listed = listed_topics(call, &group.group_id).await;
+    let (asked, listed) = match (&group.topics, listed) {
+        // Any broker can describe the stored state of named partitions.
+        (Some(topics), listed) => (Cow::Borrowed(topics), listed.unwrap_or_default()),
+        (None, Ok(listed)) => (Cow::Owned(visible_topics(call, &listed)), listed),
+        (None, Err(refusal)) => return Err(refusal),
     };
     let found = find_topics(
         call,
@@ -100,7 +107,7 @@ async fn describe<'a>(
         }
     }
     for some in existing.chunks_mut(STEPS_MAX) {
-        read_state(call, Arc::from(&*group.group_id), some).await;
+        read_state(call, Arc::from(&*group.group_id), &listed, some).await;
         ring::yield_now().await;
     }
     Ok(Group {
@@ -110,30 +117,38 @@ async fn describe<'a>(
     })
 }
 
-/// The partitions for which the group has state, in the topics that the client may describe.
-async fn visible_topics<'a>(call: &Call, id: &str) -> Result<Vec<AskedTopic<'a>>, Refusal> {
+async fn listed_topics(call: &Call, id: &str) -> Result<Listed, Refusal> {
     let sent = call.send(id, Request::SharePartitions(id.to_owned()));
     let Response::SharePartitions(topics) = sent.await? else {
         unreachable!("unexpected response to a list of partitions");
     };
+    Ok(topics)
+}
+
+/// The group's partitions in the topics that the client may describe. A reset of all topics changes exactly these, so they
+/// include the added ones.
+fn visible_topics<'a>(call: &Call, listed: &Listed) -> Vec<AskedTopic<'a>> {
     let image = call.shard.image();
-    let topics = topics.into_iter().filter_map(|(id, partitions)| {
-        let name = &*image.topic_by_id(id)?.name;
+    let topics = listed.iter().filter_map(|(id, it)| {
+        let name = &*image.topic_by_id(*id)?.name;
         let is_visible = call
             .authorizer
             .allows_quietly(AclOperation::Describe, AclResource::Topic(name));
+        let mut partitions = [&it.initialized[..], &it.added].concat();
+        partitions.sort_unstable();
         is_visible.then(|| AskedTopic {
             topic_name: name.to_owned().into(),
             partitions,
         })
     });
-    Ok(topics.collect())
+    topics.collect()
 }
 
 /// The lag stays -1 if the share coordinator or the leader does not know its part.
 async fn read_state(
     call: &Call,
     group: Arc<str>,
+    listed: &Listed,
     partitions: &mut [(TopicIdPartition, &mut Partition<'_>)],
 ) {
     let requests = partitions.iter().map(|(key, _)| state::Request {
@@ -150,7 +165,11 @@ async fn read_state(
     );
     for ((key, it), state) in partitions.iter_mut().zip(states) {
         match state {
-            Ok(state) => {
+            Ok(mut state) => {
+                let added = listed.get(&key.topic_id).map_or(&[][..], |it| &it.added);
+                if state.start < Offset::ZERO && added.binary_search(&key.partition.0).is_ok() {
+                    (state.start, state.complete) = (Offset::ZERO, 0);
+                }
                 (it.start_offset, it.leader_epoch) = (state.start.0, state.leader_epoch.0);
                 if let Some(finished) = state.finished()
                     && call.request.version() >= LAG_SINCE

@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use protocol::error::ErrorCode;
 use protocol::messages::heartbeat::HeartbeatRequest;
@@ -144,8 +145,8 @@ impl ConsumerGroup {
         let owned = with_ids(owned, context.cluster);
         self.update_target(context);
         self.reconcile(id, Some(&owned), has_new_interest, context);
-        self.renew_session(id, context);
-        self.await_progress(id, context);
+        self.accept_sender(id, context);
+        self.await_progress(id);
         let is_stable = self.state() == super::State::Stable;
         self.downgrade(
             (!is_stable).then(|| RebalanceCauseKind::Restarted.by(id)),
@@ -180,12 +181,13 @@ impl ConsumerGroup {
         if member.current.epoch < self.assignment_epoch
             && member.current.progress != Progress::Unrevoked
         {
-            return Err(self.demand_join(&id, context));
+            self.accept_sender(&id, context);
+            return Err(self.demand_join(&id));
         }
         let assignment =
             encode_assignment(member.current.assigned.keys(), metadata, context.cluster);
         self.end_wait(&id);
-        self.renew_session(&id, context);
+        self.accept_sender(&id, context);
         Ok(SyncGroupResponse {
             protocol_type: request.protocol_type,
             protocol_name: request.protocol_name,
@@ -204,7 +206,7 @@ impl ConsumerGroup {
             &request.group_instance_id,
             request.generation_id,
         )?;
-        self.renew_session(&id, context);
+        self.accept_sender(&id, context);
         // The group may have no other member whose heartbeats would do this.
         self.update_epoch(&id, None, context);
         self.update_target(context);
@@ -219,7 +221,7 @@ impl ConsumerGroup {
             Progress::Unreleased => awaited.all(|it| self.is_free(it)),
         };
         match can_step || current.epoch < self.assignment_epoch {
-            true => Err(self.demand_join(&id, context)),
+            true => Err(self.demand_join(&id)),
             false => Ok(()),
         }
     }
@@ -276,9 +278,9 @@ impl ConsumerGroup {
         }
     }
 
-    fn demand_join(&mut self, id: &Rc<str>, context: &mut GroupEventContext<'_>) -> ErrorCode {
+    fn demand_join(&mut self, id: &str) -> ErrorCode {
         if !self.members[id].progress.is_set() {
-            self.await_progress(id, context);
+            self.await_progress(id);
         }
         ErrorCode::RebalanceInProgress
     }
@@ -320,7 +322,7 @@ pub(super) fn subscription_of(said: &ConsumerProtocolSubscription<'_>) -> Subscr
             .as_deref()
             .filter(|it| !it.is_empty())
             .map(str::to_owned),
-        interest: Rc::new(Interest {
+        interest: Arc::new(Interest {
             names,
             expression: String::new(),
         }),

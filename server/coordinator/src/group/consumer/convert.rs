@@ -80,9 +80,10 @@ impl ConsumerGroup {
             };
             self.record(Change::Current(id, Some(current)));
         }
-        if !self.writes.fit_with(&[], context) {
+        if !self.writes.fit_with(&[], context.cluster) {
             return Err("its records exceed max.message.bytes of __consumer_offsets");
         }
+        self.writes.keep_undivided();
         if classic.state() != GroupState::Stable {
             // Its last assignment is incomplete.
             self.record(Change::Epoch(Some((epoch.saturating_add(1), self.basis))));
@@ -140,10 +141,11 @@ impl ConsumerGroup {
         records.push(generation_record(&self.id, &classic, |id| {
             &classic.member(id).expect("a member").assignment
         }));
-        if !self.writes.fit_with(&records, context) {
+        if !self.writes.fit_with(&records, context.cluster) {
             return false;
         }
         records.into_iter().for_each(|it| self.writes.queue(it));
+        self.writes.keep_undivided();
         self.writes.successor = Some(Successor(classic, cause));
         self.report(RebalanceEvent::Downgraded, context);
         true

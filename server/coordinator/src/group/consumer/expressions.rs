@@ -2,6 +2,7 @@
 //! may take long; here they are handed out, and their results recorded.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::{Change, Consumer, ConsumerGroup, NAMES_MAX, Own, Resolved};
 use crate::group::context::GroupEventContext;
@@ -95,7 +96,8 @@ impl ConsumerGroup {
 
     fn resolve(&mut self, resolution: Resolution, context: &mut GroupEventContext<'_>) {
         let mut is_changed = false;
-        for (text, mut topics) in resolution.topics {
+        for (text, topics) in resolution.topics {
+            let mut topics = Arc::new(topics);
             let old = self.kind.resolved.get(&text);
             if !self.has_room_for(&text, &topics, context) {
                 self.report(RebalanceEvent::TooManyMatches, context);

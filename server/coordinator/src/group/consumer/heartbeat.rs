@@ -1,6 +1,7 @@
 //! ConsumerGroupHeartbeat: checks the request, and takes its member through `membership` and `reconcile`.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
@@ -166,15 +167,16 @@ impl ConsumerGroup {
         let before = (!self.is_settled(&self.members[&id]) || has_new_interest)
             .then(|| self.members[&id].current.assigned.clone());
         if self.reconcile(&id, owned.as_deref(), has_new_interest, context) {
-            self.time_revocation(&id, context);
+            self.expect_revocation(&id);
         }
-        let heartbeat_interval_ms = self.renew_session(&id, context);
+        let heartbeat_interval_ms = self.accept_sender(&id, context);
         let current = &self.members[&id].current;
         let is_full = request.rebalance_timeout_ms != NOT_SET
             && (request.subscribed_topic_names.is_some()
                 || request.subscribed_topic_regex.is_some())
             && owned.is_some();
-        let is_changed = before.is_some_and(|it| it != current.assigned);
+        let is_changed =
+            self.members[&id].awaits_notice || before.is_some_and(|it| it != current.assigned);
         let response = ConsumerGroupHeartbeatResponse {
             member_id: Some(id.to_string().into()),
             member_epoch: current.epoch,
@@ -235,10 +237,10 @@ fn updated(old: Option<&Subscription>, heartbeat: &Heartbeat) -> Subscription {
         new.rebalance_timeout_ms = request.rebalance_timeout_ms;
     }
     if let Some(names) = &request.subscribed_topic_names {
-        Rc::make_mut(&mut new.interest).names = names.iter().map(ToString::to_string).collect();
+        Arc::make_mut(&mut new.interest).names = names.iter().map(ToString::to_string).collect();
     }
     if let Some(expression) = &request.subscribed_topic_regex {
-        Rc::make_mut(&mut new.interest).expression = expression.to_string();
+        Arc::make_mut(&mut new.interest).expression = expression.to_string();
     }
     new.client_id.clone_from(&heartbeat.client_id);
     new.client_host.clone_from(&heartbeat.client_host);

@@ -1,7 +1,7 @@
 //! One member of a consumer group.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::Partition;
 use crate::group::modern;
@@ -17,7 +17,7 @@ pub struct Subscription {
     pub rack: Option<String>,
     pub client_id: String,
     pub client_host: String,
-    pub interest: Rc<Interest>,
+    pub interest: Arc<Interest>,
     pub rebalance_timeout_ms: i32,
     pub assignor: Option<String>,
     /// Set for a member of the classic protocol.
@@ -44,9 +44,9 @@ impl Member {
         self.subscription.as_ref()?.classic.as_ref()
     }
 
-    pub fn interest(&self) -> Rc<Interest> {
+    pub fn interest(&self) -> Arc<Interest> {
         let subscription = self.subscription.as_ref();
-        subscription.map_or_else(Rc::default, |it| it.interest.clone())
+        subscription.map_or_else(Arc::default, |it| it.interest.clone())
     }
 }
 

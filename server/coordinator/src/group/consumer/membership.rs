@@ -1,6 +1,7 @@
 //! Admits and replaces the members of a consumer group.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use protocol::error::ErrorCode;
 
@@ -72,14 +73,14 @@ impl ConsumerGroup {
         Ok(has_new_interest)
     }
 
-    fn check_room(&self, old: &Rc<Interest>, new: &Rc<Interest>) -> Result<(), Refusal> {
+    fn check_room(&self, old: &Arc<Interest>, new: &Arc<Interest>) -> Result<(), Refusal> {
         let counts = &self.kind.counts;
         let full = |count, what| Err(Self::full(count, what));
         if old == new || counts.interests.contains_key(new) {
             return Ok(());
         }
         let freed = Some(old).filter(|it| counts.interests.get(*it) == Some(&1));
-        let topics = |it: &Rc<Interest>| it.names.len() + self.matches(&it.expression);
+        let topics = |it: &Arc<Interest>| it.names.len() + self.matches(&it.expression);
         if self.subscribed_total() - freed.map_or(0, topics) + topics(new) > NAMES_MAX {
             return full(NAMES_MAX, "topic names in different subscriptions");
         }
@@ -102,7 +103,9 @@ impl ConsumerGroup {
             previous_epoch: 0,
             ..member.current.clone()
         };
+        let computed = self.withhold_target(former);
         self.forget(former, context);
+        self.pass_on_target(computed, id);
         self.record(Change::Subscription(id.clone(), subscription));
         self.record(Change::Target(id.clone(), Some(target)));
         self.record(Change::Current(id.clone(), Some(current)));

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use super::assign::Candidate;
 use super::member::{Held, Interest};
 use super::{Assignor, Change, Cluster, ConsumerGroup, Own, Partition, Settings};
-use crate::group::cluster::group_hash;
+use crate::group::cluster::{Topic, TopicSnapshot, group_hash};
 use crate::group::context::GroupEventContext;
 use crate::group::logged_events::{RebalanceCause, RebalanceCauseKind};
 use crate::group::modern::{Progress, owns_any};
@@ -37,8 +38,7 @@ impl ConsumerGroup {
     }
 
     pub(super) fn topics_hash(&self, cluster: &dyn Cluster) -> i64 {
-        let matched = self.kind.resolved.values().flat_map(|it| &it.topics);
-        let names: BTreeSet<_> = self.kind.counts.names.keys().chain(matched).collect();
+        let names: BTreeSet<_> = self.names().collect();
         group_hash(cluster, names.into_iter().map(String::as_str))
     }
 
@@ -49,8 +49,8 @@ impl ConsumerGroup {
         best.copied().unwrap_or(Assignor::Uniform)
     }
 
-    /// Computes the target if it is behind the epoch, and the last one is old enough.
-    pub(super) fn update_target(&mut self, context: &GroupEventContext<'_>) {
+    /// Begins to compute the target if it is behind the epoch, and the last one is old enough.
+    pub(super) fn update_target(&mut self, context: &mut GroupEventContext<'_>) {
         if !self.is_target_due(context) {
             return;
         }
@@ -60,37 +60,38 @@ impl ConsumerGroup {
             let instance = it.subscription.as_ref().and_then(|it| it.instance.as_ref());
             (instance.is_none(), instance)
         });
-        let (mut classes, mut class_of, mut candidates) = (Vec::new(), HashMap::new(), Vec::new());
-        for (id, member) in &members {
-            let interest = member.subscription.as_ref().map(|it| &it.interest);
-            let class = *class_of.entry(interest.map(Rc::as_ptr)).or_insert_with(|| {
-                classes.push(self.topics_of(&member.interest(), context.cluster));
-                classes.len() - 1
-            });
-            candidates.push(Candidate {
-                class,
-                target: self.target(id),
-            });
-        }
-        let targets = self
-            .assignor(&context.settings.consumer)
-            .assign(&classes, &candidates);
-        let ids = members.iter().map(|(id, _)| Rc::clone(id));
-        self.set_targets(ids.zip(targets).collect(), context);
+        let (mut interests, mut by_interest) = (Vec::new(), HashMap::new());
+        let classes = Vec::from_iter(members.iter().map(|(_, member)| {
+            let shared = member.subscription.as_ref().map(|it| &it.interest);
+            *by_interest
+                .entry(shared.map(Arc::as_ptr))
+                .or_insert_with(|| {
+                    let interest = member.interest();
+                    let resolved = self.kind.resolved.get(&interest.expression);
+                    interests.push((interest, resolved.map(|it| it.topics.clone())));
+                    interests.len() - 1
+                })
+        }));
+        let assignor = self.assignor(&context.settings.consumer);
+        let snapshot = context.cluster.snapshot();
+        let assign = move |former: &[&[Partition]]| {
+            let topics = interests
+                .iter()
+                .map(|(interest, matched)| topics_of(interest, matched.as_deref(), &snapshot));
+            let candidates = classes.into_iter().zip(former);
+            let candidates = candidates.map(|(class, target)| Candidate { class, target });
+            assignor.assign(&Vec::from_iter(topics), &Vec::from_iter(candidates))
+        };
+        let size = self.subscribed_total()
+            + count_partitions(context.cluster, self.names(), context.settings.steps_max);
+        let ids = members.into_iter().map(|(id, _)| id.clone()).collect();
+        self.compute_targets(ids, size, assign, context);
     }
 
-    fn topics_of(&self, interest: &Interest, cluster: &dyn Cluster) -> Vec<super::Topic> {
-        let matched = self
-            .kind
-            .resolved
-            .get(&interest.expression)
-            .into_iter()
-            .flat_map(|it| &it.topics);
-        let names = interest
-            .names
-            .iter()
-            .chain(matched.filter(|it| !interest.names.contains(*it)));
-        names.filter_map(|name| cluster.topic(name)).collect()
+    /// The named and the matched topics, which may repeat.
+    fn names(&self) -> impl Iterator<Item = &String> {
+        let matched = self.kind.resolved.values().flat_map(|it| &*it.topics);
+        self.kind.counts.names.keys().chain(matched)
     }
 
     /// Moves a member, if it can take a step. Returns whether it has changed.
@@ -147,4 +148,32 @@ impl ConsumerGroup {
     pub(super) fn is_free(&self, partition: &Partition) -> bool {
         !self.kind.counts.holders.contains_key(partition)
     }
+}
+
+fn topics_of(
+    interest: &Interest,
+    matched: Option<&BTreeSet<String>>,
+    snapshot: &TopicSnapshot,
+) -> Vec<Topic> {
+    let matched = matched.into_iter().flatten();
+    let others = matched.filter(|it| !interest.names.contains(*it));
+    let names = interest.names.iter().chain(others);
+    names.filter_map(|name| snapshot(name)).collect()
+}
+
+/// The partitions of these topics, as a measure of an assignor's work. The count ends once it exceeds `enough`.
+fn count_partitions<'a>(
+    cluster: &dyn Cluster,
+    names: impl Iterator<Item = &'a String>,
+    enough: usize,
+) -> usize {
+    let mut count = 0;
+    for name in names {
+        // A name without a topic takes a step too.
+        count += cluster.topic(name).map_or(1, |it| it.partitions as usize);
+        if count > enough {
+            break;
+        }
+    }
+    count
 }

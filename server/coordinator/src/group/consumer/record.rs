@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::HashSet;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use protocol::ids::TimestampMs;
 use protocol::records::group::{
@@ -107,7 +107,7 @@ impl Records for Consumer {
             rack: value.rack_id.map(Cow::into_owned),
             client_id: value.client_id.into_owned(),
             client_host: value.client_host.into_owned(),
-            interest: Rc::new(Interest {
+            interest: Arc::new(Interest {
                 names: value
                     .subscribed_topic_names
                     .into_iter()
@@ -211,7 +211,7 @@ impl Records for Consumer {
         }
         let value = value.map(|it| read(it, ExpressionValue::decode));
         let resolved = value.transpose()?.map(|it| Resolved {
-            topics: it.topics.into_iter().map(Cow::into_owned).collect(),
+            topics: Arc::new(it.topics.into_iter().map(Cow::into_owned).collect()),
             version: it.version,
             at: TimestampMs(it.timestamp),
         });

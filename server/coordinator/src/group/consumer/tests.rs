@@ -1,6 +1,7 @@
 //! Consumers that drive the coordinator of `modern/testing`.
 
 mod assignors;
+mod large_groups;
 mod mixed;
 mod schedules;
 mod simulation;

@@ -253,6 +253,10 @@ impl<K: Kind> Group<K> {
         request: Request,
         context: &mut GroupEventContext<'_>,
     ) -> Option<Request> {
+        if let Some(refusal) = self.unnotified.take_refusal(&request) {
+            context.respond(token, request.failed(refusal.0).refused(&refusal));
+            return None;
+        }
         if K::TYPE != GroupType::Share && matches!(request, Request::Join(_) | Request::Delete(_)) {
             self.end_if_empty();
         }

@@ -18,6 +18,8 @@ pub struct Member<S, U> {
     pub session: GroupTimerDeadline,
     /// The end of its time to revoke, or for a classic member to join or sync.
     pub progress: GroupTimerDeadline,
+    /// It must take such a step, and no response has said so yet. Its time begins with the next one that succeeds.
+    pub awaits_notice: bool,
 }
 
 /// A member's epochs and assignment.
@@ -59,6 +61,7 @@ impl<S, U> Default for Member<S, U> {
             current: Current::default(),
             session: GroupTimerDeadline::default(),
             progress: GroupTimerDeadline::default(),
+            awaits_notice: false,
         }
     }
 }

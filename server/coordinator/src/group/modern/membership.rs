@@ -11,6 +11,8 @@ use crate::group::context::{GroupEventContext, GroupTimerKey};
 use crate::group::logged_events::{RebalanceCause, RebalanceCauseKind};
 use crate::group::request::Refusal;
 
+/// The interval of a member whose first partitions are about to be assigned.
+pub const WAITING_INTERVAL_MS: i32 = 200;
 /// The epoch in a heartbeat that joins.
 pub const JOIN: i32 = 0;
 pub const LEAVE: i32 = -1;
@@ -41,11 +43,11 @@ pub fn is_blank(text: &str) -> bool {
 }
 
 impl<K: Kind> Group<K> {
-    /// Starts the members' timers after the replay.
+    /// Starts the sessions after the replay. The log does not say which members were sent their revocations.
     pub(super) fn begin(&mut self, context: &mut GroupEventContext<'_>) {
         for member in self.members.keys().cloned().collect::<Vec<_>>() {
             self.renew_session(&member, context);
-            self.time_revocation(&member, context);
+            self.expect_revocation(&member);
         }
     }
 
@@ -76,6 +78,7 @@ impl<K: Kind> Group<K> {
                 .alarms
                 .forget(self.alarm(&timer).expect("an existing member"), key);
         }
+        self.withhold_target(id);
         self.record(Change::Current(id.clone(), None));
         self.record(Change::Target(id.clone(), None));
         self.record(Change::Subscription(id.clone(), None));
@@ -90,6 +93,17 @@ impl<K: Kind> Group<K> {
         is_changed
     }
 
+    /// Accepts the present request as one of this member, whose timers then follow the response. Returns the interval of its
+    /// heartbeats.
+    pub fn accept_sender(&mut self, id: &Rc<str>, context: &mut GroupEventContext<'_>) -> i32 {
+        self.writes.sender = Some(id.clone());
+        let interval_ms = self.renew_session(id, context);
+        match self.is_computing() && self.targets.values().all(Vec::is_empty) {
+            true => interval_ms.min(WAITING_INTERVAL_MS),
+            false => interval_ms,
+        }
+    }
+
     /// Returns the interval of the member's heartbeats.
     pub fn renew_session(&mut self, id: &Rc<str>, context: &mut GroupEventContext<'_>) -> i32 {
         let timing = context.cluster.timing(K::TYPE, &self.id);
@@ -102,26 +116,35 @@ impl<K: Kind> Group<K> {
         timing.heartbeat_interval_ms
     }
 
-    /// After a step, starts or ends the member's time to revoke.
-    pub fn time_revocation(&mut self, id: &Rc<str>, context: &mut GroupEventContext<'_>) {
+    /// After a step, expects the member to revoke, or ends its time for that.
+    pub fn expect_revocation(&mut self, id: &str) {
         match self.members[id].current.progress {
-            Progress::Unrevoked => self.await_progress(id, context),
+            Progress::Unrevoked => self.await_progress(id),
             Progress::Stable | Progress::Unreleased => self.end_wait(id),
         }
     }
 
-    /// The member is removed unless it takes its next step within its rebalance timeout.
-    pub fn await_progress(&mut self, id: &Rc<str>, context: &mut GroupEventContext<'_>) {
-        let timeout_ms = self.subscription(id).map_or(0, K::rebalance_timeout_ms);
-        self.set_timer(Timer::Progress(id.clone()), timeout_ms, context);
+    /// The member is removed unless it takes its next step within its rebalance timeout, counted from the response that
+    /// demands the step. While appends fail, no such response is sent.
+    pub fn await_progress(&mut self, id: &str) {
+        let member = self.members.get_mut(id).expect("an existing member");
+        member.progress.clear();
+        member.awaits_notice = true;
     }
 
     pub fn end_wait(&mut self, id: &str) {
-        self.members
-            .get_mut(id)
-            .expect("an existing member")
-            .progress
-            .clear();
+        let member = self.members.get_mut(id).expect("an existing member");
+        member.progress.clear();
+        member.awaits_notice = false;
+    }
+
+    /// A successful response is sent to a member.
+    pub(super) fn on_notice(&mut self, id: &Rc<str>, context: &mut GroupEventContext<'_>) {
+        let member = self.members.get_mut(id);
+        if member.is_some_and(|it| std::mem::take(&mut it.awaits_notice)) {
+            let timeout_ms = self.subscription(id).map_or(0, K::rebalance_timeout_ms);
+            self.set_timer(Timer::Progress(id.clone()), timeout_ms, context);
+        }
     }
 
     fn set_timer(&mut self, timer: Timer, ms: i32, context: &mut GroupEventContext<'_>) {

@@ -22,7 +22,7 @@ pub type Parts<'a> = (i16, Option<&'a str>, Option<Vec<u8>>);
 /// The types and layouts of the records of one type of groups.
 pub trait Records: Sized {
     /// What is assigned: a partition or a task.
-    type Unit: Ord + Clone + Debug;
+    type Unit: Ord + Clone + Debug + Send + 'static;
     /// What a member has said about itself.
     type Subscription: PartialEq + Debug;
     /// The inputs of the assignment that the epoch's record has, such as the hash of the topics.

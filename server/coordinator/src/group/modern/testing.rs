@@ -1,24 +1,17 @@
 //! A coordinator with its log and topics. After each test the log and its compaction must replay to the same group.
 
+mod requests;
+
 use std::cell::{Cell, RefCell};
 use std::collections::{HashSet, VecDeque};
 use std::marker::PhantomData;
 use std::time::Duration;
 
 use protocol::ids::{Offset, TimestampMs};
-use protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
-use protocol::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
-use protocol::messages::txn_offset_commit::{
-    TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
-};
 
 use super::*;
-use crate::group::cluster::{NoCluster, Timing, Topic, topic_hash};
-use crate::group::request::{
-    FromClient, JoinGroupRequestWithClient, OffsetCommitWithSizeLimit, TxnOffsetCommitWithSizeLimit,
-};
+use crate::group::cluster::{NoCluster, Timing, Topic, TopicSnapshot, topic_hash};
+use crate::group::record::BATCH_OVERHEAD_BYTES;
 use crate::group::share::{self, StateChange};
 use crate::group::{GroupActions, GroupCoordinator, GroupCoordinatorSettings, consumer, streams};
 use crate::state_machine::{
@@ -26,6 +19,7 @@ use crate::state_machine::{
     CoordinatorStateMachine,
 };
 use crate::time::{CoordinatorMonotonicMs, CoordinatorTime};
+pub(in crate::group) use requests::*;
 
 pub(in crate::group) trait Checked: Kind {
     /// What a replay must restore of this part of a group.
@@ -42,6 +36,8 @@ pub struct Topics {
     pub version: Cell<i64>,
     pub assignment_interval_ms: Cell<i32>,
     pub batch_bytes_max: Cell<usize>,
+    /// How many percent of a batch's records its compression saves.
+    pub saved_percent: Cell<usize>,
     pub streams: Cell<streams::Options>,
 }
 
@@ -79,6 +75,14 @@ impl Cluster for Topics {
         })
     }
 
+    fn snapshot(&self) -> TopicSnapshot {
+        let copy = Self {
+            partitions: self.partitions.clone(),
+            ..Self::default()
+        };
+        Box::new(move |name| copy.topic(name))
+    }
+
     fn topic_name(&self, id: Uuid) -> Option<String> {
         self.partitions
             .borrow()
@@ -111,6 +115,14 @@ impl Cluster for Topics {
         self.batch_bytes_max.get()
     }
 
+    fn fits_into_batch(&self, records: &[&CoordinatorRecord]) -> bool {
+        let sizes = records
+            .iter()
+            .map(|it| 8 + it.key.len() + it.value.as_ref().map_or(0, Vec::len));
+        let bytes = sizes.sum::<usize>() * (100 - self.saved_percent.get()) / 100;
+        BATCH_OVERHEAD_BYTES + bytes <= self.batch_bytes_max()
+    }
+
     fn is_kafka_4(&self) -> bool {
         true
     }
@@ -126,6 +138,7 @@ pub(in crate::group) struct Harness<K: Checked> {
     pub requests: u64,
     /// The call to the share coordinators that is in progress.
     pub call: Option<StateChange>,
+    pub assignments: VecDeque<(Rc<str>, Assignment)>,
     pub events: Vec<RebalanceEvent>,
     kind: PhantomData<K>,
 }
@@ -149,6 +162,7 @@ impl<K: Checked> Harness<K> {
             responses: BTreeMap::new(),
             requests: 0,
             call: None,
+            assignments: VecDeque::new(),
             events: Vec::new(),
             kind: PhantomData,
         };
@@ -171,6 +185,9 @@ impl<K: Checked> Harness<K> {
                 CoordinatorAction::Effect(Effect::ShareState(_, change)) => {
                     assert!(self.call.replace(change).is_none())
                 }
+                CoordinatorAction::Effect(Effect::Assign(id, assignment)) => {
+                    self.assignments.push_back((id, assignment))
+                }
                 CoordinatorAction::Effect(Effect::Log(it)) => self.events.push(it.event),
                 CoordinatorAction::Effect(Effect::CountRebalance(_)) => {}
             }
@@ -189,6 +206,13 @@ impl<K: Checked> Harness<K> {
         let Some(append) = self.appends.pop_front() else {
             return false;
         };
+        let result = match self
+            .topics
+            .fits_into_batch(&Vec::from_iter(&append.records))
+        {
+            true => result,
+            false => Err(ErrorCode::MessageTooLarge),
+        };
         let at = Offset(self.log.len() as i64);
         if matches!(result, Ok(()) | Err(ErrorCode::RequestTimedOut)) {
             self.log.extend(append.records);
@@ -197,6 +221,28 @@ impl<K: Checked> Harness<K> {
             groups.on_appended(now, append.write, result.map(|()| at), out)
         });
         true
+    }
+
+    /// From now on every group counts as large, so its targets wait for [`Harness::compute`].
+    pub fn hand_out_assignments(&mut self) {
+        self.groups.settings.steps_max = 1;
+    }
+
+    /// Ends the oldest computation of targets.
+    pub fn compute(&mut self) -> bool {
+        let Some((id, assignment)) = self.assignments.pop_front() else {
+            return false;
+        };
+        self.event(|groups, now, out| groups.on_assigned(now, &id, assignment.run(), out));
+        true
+    }
+
+    /// Sends a request whose append fails.
+    pub fn call_without_replicas(&mut self, request: Request) {
+        let token = self.send(request.clone());
+        while self.finish(Err(ErrorCode::NotEnoughReplicas)) {}
+        let expected = request.failed(ErrorCode::CoordinatorNotAvailable);
+        assert_eq!(self.responses.remove(&token), Some(expected));
     }
 
     pub fn store(&mut self) {
@@ -230,7 +276,10 @@ impl<K: Checked> Harness<K> {
         while self.finish(Err(ErrorCode::NotLeaderOrFollower)) {}
         self.event(|groups, _, out| groups.on_unload(out));
         self.call = None;
+        self.assignments.clear();
+        let settings = self.groups.settings.clone();
         self.groups = loaded(&self.topics, &self.log);
+        self.groups.settings = settings;
         self.now.elapsed = CoordinatorMonotonicMs(0);
         self.event(|groups, now, out| groups.on_loaded(now, out));
     }
@@ -373,106 +422,6 @@ pub(in crate::group) fn assert_kafka_loads<K: Kind>(log: &[CoordinatorRecord]) {
         }
         it.apply(change);
     }
-}
-
-pub(in crate::group) fn commit<K: Checked>(
-    harness: &mut Harness<K>,
-    member: &str,
-    epoch: i32,
-    index: i32,
-) -> ErrorCode {
-    let partitions = vec![OffsetCommitRequestPartition {
-        partition_index: index,
-        committed_offset: 7,
-        ..Default::default()
-    }];
-    let request = OffsetCommitRequest {
-        group_id: GROUP.into(),
-        member_id: member.to_owned().into(),
-        generation_id_or_member_epoch: epoch,
-        topics: vec![OffsetCommitRequestTopic {
-            name: "a".into(),
-            partitions,
-            ..Default::default()
-        }],
-        ..Default::default()
-    };
-    let commit = OffsetCommitWithSizeLimit {
-        request,
-        version: 9,
-        batch_bytes_max: None,
-    };
-    let Response::Commit(response) = harness.call(Request::Commit(Box::new(commit))) else {
-        panic!("another response");
-    };
-    ErrorCode::from_code(response.topics[0].partitions[0].error_code).unwrap()
-}
-
-pub(in crate::group) fn commit_in_transaction<K: Checked>(
-    harness: &mut Harness<K>,
-    member: &str,
-    epoch: i32,
-    index: i32,
-) -> ErrorCode {
-    let partitions = vec![TxnOffsetCommitRequestPartition {
-        partition_index: index,
-        ..Default::default()
-    }];
-    let request = TxnOffsetCommitRequest {
-        group_id: GROUP.into(),
-        member_id: member.to_owned().into(),
-        generation_id: epoch,
-        topics: vec![TxnOffsetCommitRequestTopic {
-            name: "a".into(),
-            partitions,
-        }],
-        ..Default::default()
-    };
-    let commit = TxnOffsetCommitWithSizeLimit {
-        request,
-        batch_bytes_max: None,
-    };
-    let Response::TxnCommit(response) = harness.call(Request::TxnCommit(Box::new(commit))) else {
-        panic!("another response");
-    };
-    ErrorCode::from_code(response.topics[0].partitions[0].error_code).unwrap()
-}
-
-/// A new classic member joins.
-pub(in crate::group) fn join<K: Checked>(harness: &mut Harness<K>) -> ErrorCode {
-    let request = JoinGroupRequest {
-        group_id: GROUP.into(),
-        session_timeout_ms: 45_000,
-        rebalance_timeout_ms: REBALANCE_TIMEOUT_MS,
-        protocol_type: "consumer".into(),
-        protocols: vec![JoinGroupRequestProtocol {
-            name: "stream".into(),
-            ..Default::default()
-        }],
-        ..Default::default()
-    };
-    let token = harness.send(Request::Join(Box::new(JoinGroupRequestWithClient {
-        request,
-        client_id: "classic".into(),
-        client_host: "/127.0.0.1".into(),
-        random_id: id_of("m"),
-        requires_known_id: false,
-        may_skip_assignment: false,
-    })));
-    harness.store();
-    harness.pass(1);
-    let Some(Response::Join(response)) = harness.responses.remove(&token) else {
-        panic!("another response");
-    };
-    ErrorCode::from_code(response.error_code).unwrap()
-}
-
-pub fn from_client<R>(request: R) -> Box<FromClient<R>> {
-    Box::new(FromClient {
-        request,
-        client_id: "client".into(),
-        client_host: "/127.0.0.1".into(),
-    })
 }
 
 /// `CHIPLOG_{name}_SEEDS` sets the number of seeds, and `CHIPLOG_{name}_SEED` replays one.

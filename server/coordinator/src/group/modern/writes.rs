@@ -2,7 +2,8 @@
 //!
 //! A group has at most one append in flight; what changes meanwhile goes into the next. So the log always has a prefix of
 //! the changes. If an append fails, the waiting requests get an error, and its records are appended again with the next
-//! ones. No client has then seen a state that the log lacks, and memory needs no rollback.
+//! ones. No client has then seen a state that the log lacks, and memory needs no rollback. Only a record that is too large
+//! would fail again, and `too_large` removes it.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::rc::Rc;
@@ -10,12 +11,13 @@ use std::rc::Rc;
 use protocol::error::ErrorCode;
 
 use super::{Change, Group, Kind, Successor, dispatch};
+use crate::group::cluster::Cluster;
 use crate::group::context::{GroupEventContext, GroupTimerKey};
 use crate::group::deadlines::GroupTimerDeadline;
 use crate::group::logged_events::{GroupRebalanceLogMessage, RebalanceEvent};
 use crate::group::pending_write::PendingGroupWrite;
 use crate::group::record::BATCH_OVERHEAD_BYTES;
-use crate::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
+use crate::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse, Refusal};
 use crate::group::{Effect, GroupActions, GroupCoordinator};
 use crate::state_machine::{CoordinatorAction, CoordinatorRecord, CoordinatorRequestId};
 use crate::time::CoordinatorTime;
@@ -24,6 +26,8 @@ use crate::time::CoordinatorTime;
 const RETRY_MS: i64 = 1_000;
 /// An upper bound of a record's bytes in a batch, without key and value.
 const RECORD_OVERHEAD_BYTES: usize = 24;
+/// The records of a conversion before their compression, which takes the shard's time.
+const UNCOMPRESSED_BYTES_MAX: usize = 64 << 20;
 
 /// A deadline of a group.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -38,17 +42,32 @@ pub struct Writes {
     /// The records that are not committed, of which the first `in_flight` are being appended.
     records: VecDeque<CoordinatorRecord>,
     in_flight: usize,
+    /// The first records, which end with a conversion and go into one batch.
+    undivided: usize,
+    /// The limit of a batch's records, from a refusal of the log until all records are stored.
+    count_max: Option<usize>,
     /// Counts the committed records.
     committed: usize,
     /// The log has records that are not known to be committed. The success of the next append shows that.
     is_unconfirmed: bool,
-    /// Responses, each with the count of committed records at which it may be sent.
-    held: VecDeque<(usize, CoordinatorRequestId, GroupCoordinatorResponse)>,
+    held: VecDeque<HeldResponse>,
+    /// The member whose request is being served.
+    pub sender: Option<Rc<str>>,
     pub retry: GroupTimerDeadline,
     /// Set once the group's tombstones are queued.
     pub successor: Option<Successor>,
     /// The requests that wait for the successor, or because of [`Kind::defers`].
     pub deferred: Vec<(CoordinatorRequestId, GroupCoordinatorRequest)>,
+}
+
+struct HeldResponse {
+    /// The count of committed records at which it may be sent.
+    position: usize,
+    token: CoordinatorRequestId,
+    response: GroupCoordinatorResponse,
+    member: Option<Rc<str>>,
+    /// Whether it demands a step of that member.
+    is_notice: bool,
 }
 
 impl Writes {
@@ -65,16 +84,52 @@ impl Writes {
         position <= self.committed
     }
 
-    /// Whether the queued records and `more` fit into one batch.
-    pub fn fit_with(&self, more: &[CoordinatorRecord], context: &GroupEventContext<'_>) -> bool {
-        let queued = self.records.iter().skip(self.in_flight).chain(more);
-        BATCH_OVERHEAD_BYTES + queued.map(bytes_of).sum::<usize>()
-            <= context.cluster.batch_bytes_max()
+    /// Whether the queued records and `more` fit into one batch, as the log stores it.
+    pub fn fit_with(&self, more: &[CoordinatorRecord], cluster: &dyn Cluster) -> bool {
+        let queued = Vec::from_iter(self.records.iter().skip(self.in_flight).chain(more));
+        let bytes: usize = queued.iter().copied().map(bytes_of).sum();
+        BATCH_OVERHEAD_BYTES + bytes <= cluster.batch_bytes_max()
+            || bytes <= UNCOMPRESSED_BYTES_MAX && cluster.fits_into_batch(&queued)
+    }
+
+    /// Appends the queued records as one batch, into which they fit.
+    pub fn keep_undivided(&mut self) {
+        self.undivided = self.records.len();
+    }
+
+    /// The first record, unless it has a value that a later one replaces.
+    pub fn first_unless_replaced(&self) -> Option<&CoordinatorRecord> {
+        let mut records = self.records.iter();
+        let first = records.next()?;
+        (first.value.is_none() || records.all(|it| it.key != first.key)).then_some(first)
+    }
+
+    /// Only after a failed append, since it changes the positions.
+    pub fn drop_first(&mut self) {
+        self.records.pop_front();
+    }
+
+    /// Ends the waiting requests of a member. Returns whether it had any.
+    pub fn refuse(
+        &mut self,
+        member: &str,
+        refusal: &Refusal,
+        context: &mut GroupEventContext<'_>,
+    ) -> bool {
+        let (own, others): (VecDeque<_>, _) = std::mem::take(&mut self.held)
+            .into_iter()
+            .partition(|it| it.member.as_deref() == Some(member));
+        self.held = others;
+        let had_any = !own.is_empty();
+        for it in own {
+            context.respond(it.token, it.response.refused(refusal));
+        }
+        had_any
     }
 
     /// Keeps the last record of each key, which bounds the memory while appends fail. A member's earlier assignments become
     /// one tombstone, since Kafka loads no log in which a partition gets its next owner before it is released.
-    fn compact(&mut self, assignment_type: i16) {
+    pub fn compact(&mut self, assignment_type: i16, cluster: &dyn Cluster) {
         let last: HashMap<_, _> = self
             .records
             .iter()
@@ -90,6 +145,9 @@ impl Writes {
             record.key.starts_with(&assignment_type.to_be_bytes())
                 && released.insert(record.key.clone())
         });
+        if std::mem::take(&mut self.undivided) > 0 && self.fit_with(&[], cluster) {
+            self.keep_undivided();
+        }
     }
 }
 
@@ -108,13 +166,42 @@ impl<K: Kind> Group<K> {
         if self.writes.is_unconfirmed && self.writes.records.is_empty() {
             self.record(Change::Epoch(Some((self.epoch, self.basis))));
         }
-        let writes = &mut self.writes;
-        match writes.records.len() {
-            0 => context.respond(token, response),
-            count => writes
-                .held
-                .push_back((writes.committed + count, token, response)),
+        let member = self.writes.sender.take();
+        let state = member.as_ref().and_then(|it| self.members.get(it));
+        let held = HeldResponse {
+            position: self.writes.end(),
+            token,
+            response,
+            is_notice: state.is_some_and(|it| it.awaits_notice),
+            member,
+        };
+        match self.writes.records.is_empty() {
+            true => self.send(held, context),
+            false => self.writes.held.push_back(held),
         }
+    }
+
+    fn send(&mut self, held: HeldResponse, context: &mut GroupEventContext<'_>) {
+        if let Some(member) = held.member.filter(|_| held.is_notice) {
+            self.on_notice(&member, context);
+        }
+        context.respond(held.token, held.response);
+    }
+
+    /// Takes the first response up to a position. Its member could send no heartbeat while it waited.
+    fn take_held(
+        &mut self,
+        position: usize,
+        context: &mut GroupEventContext<'_>,
+    ) -> Option<HeldResponse> {
+        let held = &mut self.writes.held;
+        let held = held.pop_front_if(|it| it.position <= position)?;
+        if let Some(member) = &held.member
+            && self.members.contains_key(member)
+        {
+            self.renew_session(member, context);
+        }
+        Some(held)
     }
 
     pub fn report(&self, event: RebalanceEvent, context: &mut GroupEventContext<'_>) {
@@ -138,7 +225,9 @@ impl<K: Kind> Group<K> {
             bytes += bytes_of(record);
             bytes <= bytes_max
         };
-        writes.in_flight = writes.records.iter().take_while(fits).count().max(1);
+        let fitting = writes.records.iter().take_while(fits).count();
+        let count_max = writes.count_max.unwrap_or(usize::MAX);
+        writes.in_flight = fitting.max(writes.undivided).clamp(1, count_max);
         let batch = writes.records.iter().take(writes.in_flight).cloned();
         context.append_plain(batch.collect(), PendingGroupWrite::Modern(self.id.clone()));
     }
@@ -158,35 +247,49 @@ impl<K: Kind> Group<K> {
         if is_in_log {
             writes.records.drain(..count);
             writes.committed += count;
+            writes.undivided = writes.undivided.saturating_sub(count);
+            writes.count_max = writes.count_max.filter(|_| !writes.records.is_empty());
             writes.is_unconfirmed = result.is_err();
         }
-        match result {
+        let result = match result {
             Ok(()) => {
-                let committed = writes.committed;
-                while let Some((_, token, response)) =
-                    writes.held.pop_front_if(|it| it.0 <= committed)
-                {
-                    context.respond(token, response);
+                while let Some(held) = self.take_held(self.writes.committed, context) {
+                    self.send(held, context);
                 }
                 self.flush(context);
+                Ok(())
+            }
+            // The limit was lowered, or the topic has another codec or small segments.
+            Err(error) if is_too_large(error) && count > 1 => {
+                writes.count_max = Some(count / 2);
+                self.flush(context);
+                return false;
+            }
+            Err(error) if is_too_large(error) && self.remove_too_large(context) => {
+                self.fail_requests(ErrorCode::CoordinatorNotAvailable, context);
+                self.flush(context);
+                Err(ErrorCode::CoordinatorNotAvailable)
             }
             Err(error) => {
-                let error = client_error(error);
-                for (_, token, response) in writes.held.drain(..) {
-                    context.respond(token, response.failed(error));
-                }
-                for (token, request) in writes.deferred.drain(..) {
-                    context.respond(token, request.failed(error));
-                }
-                writes.compact(K::CURRENT);
+                self.fail_requests(client_error(error), context);
                 let key = GroupTimerKey::Modern(self.id.clone(), Timer::Retry);
-                context
-                    .alarms
-                    .set(&mut writes.retry, context.now.elapsed + RETRY_MS, key);
+                let at = context.now.elapsed + RETRY_MS;
+                context.alarms.set(&mut self.writes.retry, at, key);
+                Err(client_error(error))
             }
-        }
-        K::after_write(self, result.map_err(client_error), context);
+        };
+        K::after_write(self, result, context);
         self.writes.records.is_empty()
+    }
+
+    fn fail_requests(&mut self, error: ErrorCode, context: &mut GroupEventContext<'_>) {
+        while let Some(held) = self.take_held(usize::MAX, context) {
+            context.respond(held.token, held.response.failed(error));
+        }
+        for (token, request) in self.writes.deferred.drain(..) {
+            context.respond(token, request.failed(error));
+        }
+        self.writes.compact(K::CURRENT, context.cluster);
     }
 
     pub fn alarm(&mut self, timer: &Timer) -> Option<&mut GroupTimerDeadline> {
@@ -225,7 +328,14 @@ impl GroupCoordinator {
 fn client_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError => ErrorCode::NotCoordinator,
-        ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => ErrorCode::UnknownServerError,
+        _ if is_too_large(error) => ErrorCode::UnknownServerError,
         _ => ErrorCode::CoordinatorNotAvailable,
     }
+}
+
+fn is_too_large(error: ErrorCode) -> bool {
+    matches!(
+        error,
+        ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge
+    )
 }

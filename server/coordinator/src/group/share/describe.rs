@@ -1,16 +1,26 @@
 //! ShareGroupDescribe, and the partitions that DescribeShareGroupOffsets reports.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use protocol::ids::Uuid;
 use protocol::messages::share_group_describe::{
-    Assignment, DescribedGroup, Member, TopicPartitions,
+    Assignment, DescribedGroup, Member, TopicPartitions as AssignedTopic,
 };
 
 use super::{Share, assign};
 use crate::group::GroupCoordinator;
 use crate::group::modern::by_topic;
 use crate::group::request::Refusal;
+
+/// The partitions of a topic in which a share group has a position.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TopicPartitions {
+    /// Those for which the share coordinators have state, ascending.
+    pub initialized: Vec<i32>,
+    /// Those that the topic has got since, ascending. They have no state until a member reads the topic, and then begin at 0.
+    pub added: Vec<i32>,
+}
 
 impl GroupCoordinator {
     pub(in crate::group) fn describe_share_group(
@@ -19,7 +29,7 @@ impl GroupCoordinator {
     ) -> Result<DescribedGroup<'static>, Refusal> {
         let group = self.find::<Share>(id)?;
         let named = |(topic_id, partitions)| {
-            Some(TopicPartitions {
+            Some(AssignedTopic {
                 topic_id,
                 topic_name: self.cluster.topic_name(topic_id)?.into(),
                 partitions,
@@ -51,12 +61,18 @@ impl GroupCoordinator {
         })
     }
 
-    pub(in crate::group) fn share_partitions(&self, id: &str) -> Vec<(Uuid, Vec<i32>)> {
+    pub(in crate::group) fn share_partitions(&self, id: &str) -> BTreeMap<Uuid, TopicPartitions> {
         let group = self.find::<Share>(id).into_iter();
-        group
-            .flat_map(|it| &it.kind.partitions)
-            .filter(|(_, it)| !it.initialized.is_empty())
-            .map(|(id, it)| (*id, it.initialized.iter().copied().collect()))
+        let topics = group.flat_map(|it| &it.kind.partitions).map(|(id, state)| {
+            let topic = self.cluster.topic(&state.name).filter(|it| it.id == *id);
+            let partitions = TopicPartitions {
+                initialized: state.initialized.iter().copied().collect(),
+                added: state.added(topic.map_or(0, |it| it.partitions)).collect(),
+            };
+            (*id, partitions)
+        });
+        topics
+            .filter(|(_, it)| !it.initialized.is_empty() || !it.added.is_empty())
             .collect()
     }
 }

@@ -1,20 +1,23 @@
 //! ShareGroupHeartbeat: checks the request, raises the epoch, computes the target, and gives the member its part.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use protocol::messages::share_group_heartbeat::{
     Assignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, TopicPartitions,
 };
 
 use super::assign::{Subscribed, assign};
+use super::partitions::Partitions;
 use super::{ShareGroup, Subscription};
 use crate::group::classic_group::ClassicGroup;
-use crate::group::cluster::{Cluster, group_hash};
+use crate::group::cluster::{Cluster, TopicSnapshot, group_hash};
 use crate::group::context::GroupEventContext;
 use crate::group::logged_events::RebalanceCauseKind;
 use crate::group::modern::{
-    Held, JOIN, LEAVE, NAMES_MAX, Partition, Progress, by_topic, check_names, check_rules, is_blank,
+    Held, JOIN, LEAVE, NAMES_MAX, Partition, Progress, WAITING_INTERVAL_MS, by_topic, check_names,
+    check_rules, is_blank,
 };
 use crate::group::request::{FromClient, GroupCoordinatorResponse as Response, Refusal};
 use crate::group::{GroupActions, GroupCoordinator};
@@ -23,9 +26,6 @@ use crate::time::CoordinatorTime;
 
 /// The length of a UUID with dashes.
 const MEMBER_ID_CHARS_MAX: usize = 36;
-/// The interval of a member whose first partitions are about to be assigned. By default a group skips the records before its first
-/// fetch, so that should come soon.
-const WAITING_INTERVAL_MS: i32 = 200;
 
 type Heartbeat = FromClient<ShareGroupHeartbeatRequest<'static>>;
 
@@ -118,10 +118,11 @@ impl ShareGroup {
         let has_missed = ![JOIN, self.members[&id].current.epoch].contains(&request.member_epoch);
         let is_due = has_new_names || !has_missed && !self.is_settled(&self.members[&id]);
         let is_changed = is_due && self.reconcile(&id, context);
-        response.heartbeat_interval_ms = self.renew_session(&id, context);
+        response.heartbeat_interval_ms = self.accept_sender(&id, context);
         let current = &self.members[&id].current;
+        // By default a group skips the records before its first fetch, so that should come soon.
         if current.assigned.is_empty()
-            && (self.kind.operation.is_some() || self.assignment_epoch < self.epoch)
+            && (self.kind.complete_epoch != Some(self.epoch) || self.assignment_epoch < self.epoch)
         {
             response.heartbeat_interval_ms =
                 WAITING_INTERVAL_MS.min(response.heartbeat_interval_ms);
@@ -152,7 +153,7 @@ impl ShareGroup {
             self.subscription(id).cloned().unwrap_or_default(),
         );
         let names = match &request.subscribed_topic_names {
-            Some(names) => Rc::new(names.iter().map(ToString::to_string).collect()),
+            Some(names) => Arc::new(names.iter().map(ToString::to_string).collect()),
             None => old.names.clone(),
         };
         let added = names.len().saturating_sub(old.names.len());
@@ -180,10 +181,16 @@ impl ShareGroup {
         Ok(has_new_names)
     }
 
-    pub(super) fn update_target(&mut self, context: &GroupEventContext<'_>) {
-        let former: Vec<_> = self.members.keys().map(|it| self.target(it)).collect();
-        let targets = assign(&self.assignable(context.cluster), &former);
-        self.set_targets(self.members.keys().cloned().zip(targets).collect(), context);
+    pub(super) fn update_target(&mut self, context: &mut GroupEventContext<'_>) {
+        let counts = self.kind.partitions.values().map(|it| it.initialized.len());
+        let size = self.kind.names_total + counts.sum::<usize>();
+        let (subscriptions, partitions) = (self.subscriptions(), self.kind.partitions.clone());
+        let snapshot = context.cluster.snapshot();
+        let assign = move |former: &[&[Partition]]| {
+            assign(&assignable(&subscriptions, &partitions, &snapshot), former)
+        };
+        let ids = self.members.keys().cloned().collect();
+        self.compute_targets(ids, size, assign, context);
     }
 
     /// The member takes its target, without topics that it no longer wants. Returns whether its partitions have changed.
@@ -218,27 +225,41 @@ impl ShareGroup {
     /// A former coordinator may have recorded partitions as initialized, and not yet the epoch that assigns them.
     fn has_unassigned(&self, cluster: &dyn Cluster) -> bool {
         let assigned: HashSet<_> = self.targets.values().flatten().collect();
-        let is_assigned =
-            |it: &Subscribed<'_>| it.indexes.iter().all(|n| assigned.contains(&(it.id, *n)));
-        self.assignment_epoch >= self.epoch && !self.assignable(cluster).iter().all(is_assigned)
+        let is_assigned = |id| {
+            let state = self.kind.partitions.get(&id).into_iter();
+            let mut indexes = state.flat_map(|it| &it.initialized);
+            indexes.all(|it| assigned.contains(&(id, *it)))
+        };
+        let mut topics = self.kind.names.keys().filter_map(|it| cluster.topic(it));
+        self.assignment_epoch >= self.epoch && !topics.all(|it| is_assigned(it.id))
     }
 
-    fn assignable(&self, cluster: &dyn Cluster) -> Vec<Subscribed<'_>> {
-        let mut subscribers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
-        for (at, member) in self.members.values().enumerate() {
-            for name in member.subscription.iter().flat_map(|it| &*it.names) {
-                subscribers.entry(name).or_default().push(at);
-            }
-        }
-        let topics = subscribers.into_iter().filter_map(|(name, members)| {
-            let id = cluster.topic(name)?.id;
-            let indexes = &self.kind.partitions.get(&id)?.initialized;
-            Some(Subscribed {
-                id,
-                indexes,
-                members,
-            })
-        });
-        topics.collect()
+    /// The topics of each member.
+    fn subscriptions(&self) -> Vec<Arc<BTreeSet<String>>> {
+        let all = self.members.values().map(|it| it.subscription.as_ref());
+        all.map(|it| it.map(|it| it.names.clone()).unwrap_or_default())
+            .collect()
     }
+}
+
+fn assignable<'a>(
+    subscriptions: &[Arc<BTreeSet<String>>],
+    partitions: &'a Partitions,
+    snapshot: &TopicSnapshot,
+) -> Vec<Subscribed<'a>> {
+    let mut subscribers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    for (at, names) in subscriptions.iter().enumerate() {
+        for name in names.iter() {
+            subscribers.entry(name).or_default().push(at);
+        }
+    }
+    let topics = subscribers.into_iter().filter_map(|(name, members)| {
+        let id = snapshot(name)?.id;
+        Some(Subscribed {
+            id,
+            indexes: &partitions.get(&id)?.initialized,
+            members,
+        })
+    });
+    topics.collect()
 }

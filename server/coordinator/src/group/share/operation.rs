@@ -346,7 +346,9 @@ impl ShareGroup {
                         RebalanceCauseKind::Initialized.by(&member),
                         context,
                     );
-                    self.update_target(context);
+                    if !self.is_computing() {
+                        self.update_target(context);
+                    }
                 }
             }
             Purpose::Offsets(token, refused) => {

@@ -37,6 +37,12 @@ impl TopicState {
         })
     }
 
+    /// Those of `count` partitions that will start at 0. A topic whose state is deleted begins anew.
+    pub fn added(&self, count: i32) -> impl Iterator<Item = i32> {
+        let missing = self.missing(if self.count() == 0 { 0 } else { count });
+        missing.filter(|it| it.1 == Offset::ZERO).map(|it| it.0)
+    }
+
     /// The number of partitions up to the last listed one.
     fn count(&self) -> i32 {
         let last = self.initializing.last().max(self.initialized.last());

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use protocol::ids::Uuid;
 use protocol::records::group::{
@@ -65,7 +65,7 @@ impl Records for Share {
             rack: value.rack_id.map(Cow::into_owned),
             client_id: value.client_id.into_owned(),
             client_host: value.client_host.into_owned(),
-            names: Rc::new(names.map(Cow::into_owned).collect()),
+            names: Arc::new(names.map(Cow::into_owned).collect()),
         })
     }
 

@@ -5,7 +5,7 @@
 //! a process of its own.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::layout::Tasks;
 use super::{Role, Task};
@@ -18,7 +18,7 @@ pub struct Candidate<'a> {
 
 /// A task with indexes into the members. In both lists the active member is the first.
 struct Slot<'a> {
-    subtopology: &'a Rc<str>,
+    subtopology: &'a Arc<str>,
     index: i32,
     is_stateful: bool,
     /// Whether its former active member is still in the group.
@@ -29,7 +29,7 @@ struct Slot<'a> {
 
 /// The sorted target of each member.
 pub fn assign(
-    tasks: &BTreeMap<Rc<str>, Tasks>,
+    tasks: &BTreeMap<Arc<str>, Tasks>,
     members: &[Candidate<'_>],
     standbys: usize,
 ) -> Vec<Vec<Task>> {
@@ -56,7 +56,7 @@ pub fn assign(
     targets
 }
 
-fn slots<'a>(tasks: &'a BTreeMap<Rc<str>, Tasks>, members: &[Candidate<'_>]) -> Vec<Slot<'a>> {
+fn slots<'a>(tasks: &'a BTreeMap<Arc<str>, Tasks>, members: &[Candidate<'_>]) -> Vec<Slot<'a>> {
     let mut former: HashMap<(&str, i32), Vec<usize>> = HashMap::new();
     for (member, candidate) in members.iter().enumerate() {
         for ((role, subtopology), index) in candidate.target {

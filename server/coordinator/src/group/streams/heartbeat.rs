@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use protocol::error::ErrorCode;
 use protocol::messages::create_topics::CreatableTopic;
@@ -136,13 +137,13 @@ impl StreamsGroup {
         let is_changed = self.reconcile(&id, owned, context);
         let mut response = StreamsGroupHeartbeatResponse {
             member_epoch: self.members[&id].current.epoch,
-            heartbeat_interval_ms: self.renew_session(&id, context),
+            heartbeat_interval_ms: self.accept_sender(&id, context),
             status: Some(self.statuses(&id, &layout, context)),
             endpoint_information_epoch: self.kind.endpoints_epoch,
             ..Default::default()
         };
         // After a lost response a client lists its tasks again.
-        if is_changed || owned.is_some() {
+        if is_changed || owned.is_some() || self.members[&id].awaits_notice {
             let assigned = self.members[&id].current.assigned.keys();
             let lists = by_role(assigned, |(_, id), partitions| ResponseTaskIds {
                 subtopology_id: id.to_string().into(),
@@ -179,7 +180,7 @@ impl StreamsGroup {
     fn update_layout(
         &mut self,
         context: &mut GroupEventContext<'_>,
-    ) -> Result<Rc<Layout>, Refusal> {
+    ) -> Result<Arc<Layout>, Refusal> {
         let (is_current, old) = (
             !self.sees_new_metadata(context.cluster),
             self.kind.layout.clone(),
@@ -192,7 +193,7 @@ impl StreamsGroup {
         if let Some(old) = old.filter(|it| is_current || it.hash == hash()) {
             return Ok(old);
         }
-        let layout = Rc::new(Layout::new(topology, hash(), context.cluster));
+        let layout = Arc::new(Layout::new(topology, hash(), context.cluster));
         if let Some((_, detail)) = &layout.problem {
             self.report(RebalanceEvent::NotReady(detail.clone()), context);
         }
@@ -246,14 +247,19 @@ impl StreamsGroup {
         }
     }
 
-    fn update_target(&mut self, layout: &Layout, context: &GroupEventContext<'_>) {
-        let candidates = self.members.keys().map(|it| Candidate {
-            process: self.process(it),
-            target: self.target(it),
-        });
+    fn update_target(&mut self, layout: &Arc<Layout>, context: &mut GroupEventContext<'_>) {
+        let ids = Vec::from_iter(self.members.keys().cloned());
+        let processes = Vec::from_iter(ids.iter().map(|it| self.process(it).to_owned()));
         let standbys = self.basis.standbys.unwrap_or(0).max(0) as usize;
-        let targets = assign(&layout.tasks, &candidates.collect::<Vec<_>>(), standbys);
-        self.set_targets(self.members.keys().cloned().zip(targets).collect(), context);
+        let tasks: usize = layout.tasks.values().map(|it| it.count as usize).sum();
+        let layout = layout.clone();
+        let assign = move |former: &[&[Task]]| {
+            let members = processes.iter().zip(former);
+            let candidates = members.map(|(process, target)| Candidate { process, target });
+            assign(&layout.tasks, &Vec::from_iter(candidates), standbys)
+        };
+        let size = tasks * ids.len().min(1 + standbys);
+        self.compute_targets(ids, size, assign, context);
     }
 
     /// Moves a member, if it can take a step. Returns whether its tasks have changed.
@@ -276,7 +282,7 @@ impl StreamsGroup {
             .towards(self.target(id).iter().collect(), epoch, owned, grant);
         let is_changed = new.assigned != member.current.assigned;
         if self.set_current(id, new, context) {
-            self.time_revocation(id, context);
+            self.expect_revocation(id);
         }
         is_changed
     }
@@ -328,12 +334,14 @@ impl StreamsGroup {
             all.push((StatusCode::StaleTopology, detail));
         }
         if self.assignment_epoch < self.epoch {
-            let setting = match self.is_delayed(context) {
-                true => "initial rebalance delay",
-                false => "assignment interval",
+            let detail = if self.is_computing() {
+                "The assignment is being computed."
+            } else if self.is_delayed(context) {
+                "Assignment delayed due to the configured initial rebalance delay."
+            } else {
+                "Assignment delayed due to the configured assignment interval."
             };
-            let detail = format!("Assignment delayed due to the configured {setting}.");
-            all.push((StatusCode::AssignmentDelayed, detail));
+            all.push((StatusCode::AssignmentDelayed, detail.into()));
         }
         all.extend(layout.problem.clone());
         if let Some(member) = &self.kind.shutdown {
@@ -351,7 +359,7 @@ impl StreamsGroup {
 
     /// The partitions of each member that has an endpoint.
     fn endpoints(&self, layout: &Layout) -> Vec<EndpointToPartitions<'static>> {
-        let partitions = |(_, subtopology): (Role, Rc<str>), indexes: Vec<i32>| {
+        let partitions = |(_, subtopology): (Role, Arc<str>), indexes: Vec<i32>| {
             let tasks = layout.tasks.get(&subtopology).into_iter();
             let inputs = tasks
                 .flat_map(|it| &it.inputs)

@@ -1,7 +1,7 @@
 //! Derives the tasks and the partitions of internal topics from a topology and the existing topics, with Kafka's results.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
+use std::sync::Arc;
 
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use protocol::records::group::StreamsGroupTopologyValueTopicInfo as TopicInfo;
@@ -19,7 +19,7 @@ pub struct Layout {
     pub hash: i64,
     pub problem: Option<Problem>,
     /// By subtopology; none while there is a problem.
-    pub tasks: BTreeMap<Rc<str>, Tasks>,
+    pub tasks: BTreeMap<Arc<str>, Tasks>,
     /// The internal topics to create.
     pub missing: Vec<CreatableTopic<'static>>,
 }
@@ -73,7 +73,7 @@ impl Layout {
             );
             let is_stateful = !it.state_changelog_topics.is_empty();
             tasks.insert(
-                Rc::from(&*it.subtopology_id),
+                Arc::from(&*it.subtopology_id),
                 Tasks {
                     count,
                     is_stateful,

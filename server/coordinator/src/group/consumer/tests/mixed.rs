@@ -244,3 +244,42 @@ fn stale_member_after_round_trip() {
         [2]
     );
 }
+
+#[test]
+fn the_time_of_a_classic_member_begins_when_it_is_told_to_join() {
+    let (mut harness, mut old, new) = upgraded();
+    harness.topics.set("a", 12);
+    for _ in 0..3 {
+        harness.call_without_replicas(new.request());
+        harness.call_without_replicas(old.classic_heartbeat());
+        harness.pass(REBALANCE_TIMEOUT_MS.into());
+    }
+    let id = old.id.clone();
+    assert!(harness.must_rejoin(&old));
+    harness.pass(i64::from(REBALANCE_TIMEOUT_MS) - 1);
+    assert!(harness.group().members.contains_key(&*id));
+    harness.rejoin(&mut old);
+    harness.topics.set("a", 18);
+    assert!(harness.must_rejoin(&old));
+    harness.pass(REBALANCE_TIMEOUT_MS.into());
+    assert!(!harness.group().members.contains_key(&*id));
+}
+
+#[test]
+fn a_conversion_counts_compressed_bytes_and_is_one_batch() {
+    let (mut harness, mut old, mut new) = (
+        Harness::new(),
+        Client::new("", "a"),
+        Client::new("new", "a"),
+    );
+    harness.rejoin(&mut old);
+    harness.topics.batch_bytes_max.set(300);
+    assert_eq!(harness.try_beat(&mut new), Err(ErrorCode::GroupIdNotFound));
+    harness.topics.saved_percent.set(90);
+    harness.send(new.request());
+    let types = harness.appends[0].records.iter().map(|it| it.key[1]);
+    assert_eq!(Vec::from_iter(types), [2, 5, 3, 7, 6, 8]);
+    harness.beat(&mut new);
+    harness.send(Client { epoch: -1, ..new }.request());
+    assert!(harness.finish(Ok(())) && harness.groups.modern.is_empty());
+}

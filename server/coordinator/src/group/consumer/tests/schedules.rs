@@ -376,3 +376,32 @@ fn subscriptions_have_limits() {
     );
     assert_eq!(harness.group().len(), 2);
 }
+
+#[test]
+fn the_time_to_revoke_begins_when_the_revocation_is_sent() {
+    let (mut harness, mut one, two) =
+        (Harness::new(), Client::new("1", "a"), Client::new("2", "a"));
+    harness.beat(&mut one);
+    for _ in 0..3 {
+        harness.call_without_replicas(two.request());
+        harness.call_without_replicas(one.request());
+        harness.pass(REBALANCE_TIMEOUT_MS.into());
+    }
+    harness.beat(&mut one);
+    assert_eq!(one.owned.len(), 3);
+    harness.pass(i64::from(REBALANCE_TIMEOUT_MS) - 1);
+    assert_eq!(harness.group().len(), 2);
+    harness.pass(1);
+    assert_eq!(harness.try_beat(&mut one), Err(ErrorCode::UnknownMemberId));
+}
+
+#[test]
+fn a_session_begins_again_when_a_held_response_is_sent() {
+    let (mut harness, mut one) = (Harness::new(), Client::new("1", "a"));
+    harness.send(one.request());
+    harness.pass(40_000);
+    harness.store();
+    harness.pass(40_000);
+    one.epoch = 2;
+    harness.beat(&mut one);
+}

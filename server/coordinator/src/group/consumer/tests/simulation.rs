@@ -37,7 +37,10 @@ fn no_partition_has_two_owners_and_all_get_one() {
 
 impl Run {
     fn new(seed: u64) -> Self {
-        let (harness, mut rng) = (Harness::new(), Rng::scrambled(seed));
+        let (mut harness, mut rng) = (Harness::new(), Rng::scrambled(seed));
+        if seed % 4 > 1 {
+            harness.hand_out_assignments();
+        }
         harness
             .topics
             .assignment_interval_ms
@@ -124,7 +127,8 @@ impl Run {
         let at = self.rng.below(self.processes.len());
         match self.rng.below(1000) {
             0..450 => self.act(at),
-            450..750 => drop(self.harness.finish(Ok(()))),
+            450..720 => drop(self.harness.finish(Ok(()))),
+            720..750 => drop(self.harness.compute()),
             750..900 => {
                 let ms = self.rng.below(600);
                 self.clock_ms += ms;

@@ -55,6 +55,28 @@ fn a_failed_initialization_is_repeated_after_a_wait() {
 }
 
 #[test]
+fn a_member_without_partitions_returns_soon_after_a_failed_initialization() {
+    let (mut harness, mut one) = (Harness::new(), Client::new(1, "b"));
+    harness.beat(&mut one);
+    harness.end_call(&mut States::default(), |_| false);
+    harness.beat(&mut one);
+    assert_eq!((one.owned.len(), one.interval_ms), (0, 200));
+}
+
+#[test]
+fn the_target_of_a_large_group_is_computed_outside_of_the_coordinator() {
+    let (mut harness, mut states, mut one) = reading();
+    harness.topics.set("b", 60);
+    harness.beat(&mut one);
+    harness.end_call(&mut states, |_| true);
+    harness.beat(&mut one);
+    assert_eq!(one.owned.len(), 3);
+    assert!(harness.compute());
+    harness.beat(&mut one);
+    assert_eq!(one.owned.len(), 60);
+}
+
+#[test]
 fn a_load_assigns_what_kafka_has_only_initialized() {
     let (mut harness, _, mut one) = reading();
     let last = harness.log.iter().rposition(|it| it.key[1] == 15).unwrap();

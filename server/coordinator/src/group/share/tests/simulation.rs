@@ -30,6 +30,9 @@ fn assigned_partitions_keep_their_state() {
 
 impl Run {
     fn run(mut self) {
+        if self.rng.one_in(2) {
+            self.harness.hand_out_assignments();
+        }
         self.harness
             .topics
             .assignment_interval_ms
@@ -62,6 +65,7 @@ impl Run {
             4..7 => drop(self.harness.finish(Ok(()))),
             7 => self.harness.end_call(&mut self.states, |_| true),
             8 => self.harness.pass(self.rng.below(1500)),
+            9 if self.rng.one_in(2) => drop(self.harness.compute()),
             _ => {}
         }
         let group = self.harness.groups.find::<Share>(GROUP).into_iter();

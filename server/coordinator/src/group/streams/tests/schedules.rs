@@ -120,10 +120,12 @@ fn a_standby_takes_over_and_a_load_moves_nothing() {
 fn a_member_that_does_not_revoke_is_removed() {
     let (mut harness, mut one, mut two) = running();
     harness.beat(&mut two);
+    let mut slow = one.clone();
     harness.beat(&mut one);
     harness.beat(&mut two);
     assert_eq!((one.owned.len(), two.owned.len()), (6, 0));
     harness.reload();
+    harness.beat(&mut slow);
     harness.pass(REBALANCE_TIMEOUT_MS.into());
     assert_eq!(harness.try_beat(&mut one), Err(ErrorCode::UnknownMemberId));
     harness.beat(&mut two);
@@ -252,4 +254,32 @@ fn targets_are_balanced_and_stay() {
             count * (2 + standbys.min(processes.len() - 1))
         );
     }
+}
+
+#[test]
+fn the_time_to_revoke_begins_when_the_revocation_is_sent() {
+    let (mut harness, mut one, two) = running();
+    for _ in 0..3 {
+        harness.call_without_replicas(two.request());
+        harness.call_without_replicas(one.request());
+        harness.pass(REBALANCE_TIMEOUT_MS.into());
+    }
+    harness.store();
+    harness.reload();
+    harness.pass(REBALANCE_TIMEOUT_MS.into());
+    harness.beat(&mut one);
+    assert_eq!(one.owned.len(), 6);
+}
+
+#[test]
+fn the_tasks_of_a_large_group_are_computed_outside_of_the_coordinator() {
+    let (mut harness, mut one) = (Harness::new(), Client::new(1, 1));
+    for topic in ["a", "r", "s"] {
+        harness.topics.set(topic, 60);
+    }
+    harness.beat(&mut one);
+    assert_eq!(one.statuses(), [StatusCode::AssignmentDelayed as i8]);
+    assert!(harness.compute());
+    harness.beat(&mut one);
+    assert_eq!((one.statuses(), one.owned.len()), (Vec::new(), 120));
 }

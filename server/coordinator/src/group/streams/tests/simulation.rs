@@ -34,6 +34,9 @@ fn no_task_has_two_owners_and_all_get_one() {
 
 impl Run {
     fn run(mut self) {
+        if self.rng.one_in(2) {
+            self.harness.hand_out_assignments();
+        }
         self.harness
             .topics
             .assignment_interval_ms
@@ -62,6 +65,7 @@ impl Run {
     fn step(&mut self) {
         match self.rng.below(10) {
             at @ 0..5 => self.act(at),
+            5 if self.rng.one_in(3) => drop(self.harness.compute()),
             5..8 => drop(self.harness.finish(Ok(()))),
             _ => self.harness.pass(self.rng.below(400)),
         }
