@@ -15,6 +15,7 @@ macro_rules! like_kafka {
     };
 }
 
+mod bounds;
 mod deliveries;
 mod limits;
 mod sessions;

@@ -8,6 +8,9 @@ use protocol::batch::Compression;
 use super::consumer_groups::ConsumerGroupSettings;
 use super::{ShareGroupSettings, StreamsGroupSettings, ValidatedConfigValues};
 
+/// The default of `max.message.bytes`. A log refuses a batch that exceeds a segment, and a snapshot may be as large as this.
+const SHARE_SEGMENT_BYTES_MIN: i32 = 1_048_588;
+
 /// The settings of consumer groups and committed offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerGroupAndOffsetSettings {
@@ -119,7 +122,8 @@ pub(super) fn internal_topics(
             partitions: int("share.coordinator.state.topic.num.partitions"),
             replication_factor: given("share.coordinator.state.topic.replication.factor"),
             min_isr: given("share.coordinator.state.topic.min.isr").map(i32::from),
-            segment_bytes: int("share.coordinator.state.topic.segment.bytes"),
+            segment_bytes: int("share.coordinator.state.topic.segment.bytes")
+                .max(SHARE_SEGMENT_BYTES_MIN),
         },
     }
 }

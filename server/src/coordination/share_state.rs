@@ -68,10 +68,12 @@ impl HostedCoordinatorStateMachine for Store {
 /// Returns the results in the order of the requests. Each is repeated for a while if its coordinator is not ready.
 pub async fn call(shard: &Rc<Shard>, requests: Vec<Request>) -> Vec<Outcome> {
     let (deadline, mut backoff) = (ring::timer::now() + RETRY_WITHIN, BACKOFF_MIN);
-    let mut results = vec![Ok(State::default()); requests.len()];
+    let mut results = vec![Err(ErrorCode::CoordinatorNotAvailable.into()); requests.len()];
     let mut open = Vec::from_iter(requests.into_iter().enumerate());
     while !open.is_empty() {
-        attempt(shard, &open, &mut results).await;
+        // `share.coordinator.write.timeout.ms` may be longer.
+        let left = deadline.saturating_duration_since(ring::timer::now());
+        _ = ring::timer::timeout(left, attempt(shard, &open, &mut results)).await;
         open.retain(|(at, request)| {
             results[*at]
                 .as_ref()

@@ -4,13 +4,18 @@
 mod long {
     use std::collections::BTreeSet;
     use std::sync::Barrier;
+    use std::time::Duration;
 
     use chiplog_tests::cluster::BrokerKind::{Chiplog, Kafka};
-    use chiplog_tests::cluster::{Cluster, ClusterOptions, KraftQuorumOptions, MetadataService};
+    use chiplog_tests::cluster::{
+        Cluster, ClusterOptions, KraftQuorumOptions, KraftRoles, KraftVoterSource, MetadataService,
+    };
     use chiplog_tests::is_full_check;
+    use chiplog_tests::node::{KafkaRelease, Setup};
     use chiplog_tests::share::{
         self, ACCEPT, Fetch, Queue, REJECT, RELEASE, SharePartition, ShareSession, ShareState,
     };
+    use chiplog_tests::state::{SOON, reach};
 
     #[test]
     fn the_three_roles_work_in_all_placements() {
@@ -134,6 +139,46 @@ mod long {
             &format!("share-groups --delete --group {}", partition.group),
         );
         assert_eq!(start(), -1, "{deleted:?}");
+    }
+
+    #[test]
+    fn an_acknowledgement_fails_before_a_long_write_timeout_has_ended() {
+        // The paused broker stays in sync.
+        let settings = [
+            "broker.session.timeout.ms",
+            "replica.lag.time.max.ms",
+            "share.coordinator.write.timeout.ms",
+        ];
+        let quorum = KraftQuorumOptions {
+            release: KafkaRelease::V4_3,
+            release_version: "4.3",
+            ..KraftQuorumOptions::three_of_chiplog(KraftRoles::Combined, KraftVoterSource::Static)
+        };
+        let cluster = Cluster::start(ClusterOptions {
+            metadata: MetadataService::Kraft(quorum),
+            adapt: &|_, setup| {
+                let long = |setup: Setup, key| setup.set(key, "600000");
+                settings.into_iter().fold(share::quick(setup), long)
+            },
+            ..ClusterOptions::replicated([Chiplog; 3])
+        });
+        cluster.create_topic_on("jobs", &[1], 1);
+        cluster.produce(1, "jobs", &[b"job"]);
+        let partition = SharePartition::first(&cluster[1], "workers", "jobs");
+        let coordinator = &cluster[partition.group_coordinator(&cluster[1])];
+        assert_eq!(partition.reset(coordinator, 0), 0);
+        let mut member = ShareSession::new(cluster[1].connect(), &partition, "a");
+        assert_eq!(member.acquire(), [(0, 0, 1)]);
+        let request_timeout = Duration::from_secs(30);
+        member.connection.set_timeout(request_timeout).unwrap();
+        cluster.pause(2, || {
+            const COORDINATOR_NOT_AVAILABLE: i16 = 15;
+            let errors = member.acknowledge(&[(0, 0, &[ACCEPT])]);
+            assert_eq!(errors, [0, 0, COORDINATOR_NOT_AVAILABLE]);
+        });
+        reach("the acknowledgement is stored", SOON, || {
+            (partition.lag(coordinator) == 0).then_some(())
+        });
     }
 
     #[test]

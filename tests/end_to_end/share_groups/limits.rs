@@ -68,17 +68,17 @@ fn a_session_past_the_limit_is_refused_until_another_ends() {
 
 #[test]
 fn memory_is_bounded_when_nobody_acknowledges() {
-    const RECORDS: i64 = 64_000;
-    const BATCH_RECORDS: i64 = 500;
-    const WINDOW: i64 = 2000;
+    const RECORDS: i64 = 400;
+    const WINDOW: i64 = 100;
     let setup = setup().set("group.share.delivery.count.limit", "2");
+    let setup = setup.set("group.share.partition.max.record.locks", "100");
     let setup = setup.set("group.share.max.record.lock.duration.ms", "3600000");
     let node = Node::start_with(setup.set("group.share.record.lock.duration.ms", "3600000"));
     let partition = topic(&node, "jobs");
     assert_eq!(partition.reset(&node, 0), 0);
-    let records = batch(&[&[7; 1000][..]; BATCH_RECORDS as usize]);
+    let records = batch(&[&vec![7; 160_000]]);
     let mut client = node.connect();
-    for _ in 0..RECORDS / BATCH_RECORDS {
+    for _ in 0..RECORDS {
         assert_eq!(produce_to(&mut client, "jobs", &records).unwrap().0, 0);
     }
     let take = |member: &mut ShareSession| -> i64 {
@@ -110,8 +110,9 @@ fn memory_is_bounded_when_nobody_acknowledges() {
     reach("all records are archived", 3 * SOON, || {
         rounds += 1;
         let mut member = session(&node, &partition, &rounds.to_string());
-        delivered += (0..WINDOW / BATCH_RECORDS)
+        delivered += (0..WINDOW)
             .map(|_| take(&mut member))
+            .take_while(|it| *it > 0)
             .sum::<i64>();
         (partition.lag(&node) == 0).then_some(())
     });

@@ -350,3 +350,24 @@ fn requests_and_keys_survive_the_wire() {
         );
     }
 }
+
+#[test]
+fn a_last_attempt_goes_alone_at_every_delivery_limit() {
+    for delivery_limit in 2..=25 {
+        let rules = Rules {
+            delivery_limit,
+            ..RULES
+        };
+        let window = &mut Window::new(state(0, &[]), rules);
+        for count in 1..=delivery_limit {
+            let taken = take(window, "a", 1, WHOLE);
+            assert_eq!((taken[0].0.start, taken[0].1), (0, count));
+            assert!(
+                count < delivery_limit || taken == [(0..1, count)],
+                "{taken:?}"
+            );
+            window.release_member("a");
+        }
+        assert_eq!(window.report.exhausted, 1, "limit {delivery_limit}");
+    }
+}

@@ -131,7 +131,8 @@ impl Window {
             Mode::RecordLimit => (demand.records_max, i64::MAX),
         };
         let limit = self.rules.delivery_limit;
-        let throttled_from = ((limit + 1) / 2).max(2);
+        // With a limit of 2, the second delivery is the last attempt.
+        let throttled_from = (limit + 1) / 2;
         for (offsets, count, span) in self.available_in(batch.start..batch.end.min(self.limit())) {
             if count >= throttled_from {
                 let is_last = count >= limit - 1;
