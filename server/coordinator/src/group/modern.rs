@@ -40,6 +40,7 @@ pub use lifecycle::Successor;
 pub use member::{Current, Held, Member, Progress, by_topic, owns_any};
 pub use membership::{
     JOIN, LEAVE, LEAVE_STATIC, NOT_SET, WAITING_INTERVAL_MS, check_names, check_rules, is_blank,
+    subscription_budget_bytes,
 };
 pub use record::{Change, Records};
 pub use state::{GroupType, State};

@@ -22,7 +22,7 @@ use crate::group::classic_group::CONSUMER;
 use crate::group::context::{GroupEventContext, millis};
 use crate::group::join::{new_member_id, take_protocols};
 use crate::group::logged_events::RebalanceCauseKind;
-use crate::group::modern::{Progress, by_topic};
+use crate::group::modern::{Progress, by_topic, subscription_budget_bytes};
 use crate::group::request::JoinGroupRequestWithClient;
 use crate::state_machine::encoded;
 
@@ -107,7 +107,7 @@ impl ConsumerGroup {
             .iter()
             .map(|it| it.0.len() + it.1.len())
             .sum::<usize>()
-            > context.cluster.batch_bytes_max() / 4
+            > subscription_budget_bytes(context.cluster) / 4
         {
             return Err(ErrorCode::InvalidRequest);
         }

@@ -29,11 +29,17 @@ pub fn check_rules(rules: &[(bool, &str)]) -> Result<(), Refusal> {
     }
 }
 
+/// What the limits of a subscription are fractions of. Below the default of `max.message.bytes` the log decides, since it
+/// counts compressed bytes.
+pub fn subscription_budget_bytes(cluster: &dyn Cluster) -> usize {
+    cluster.batch_bytes_max().max(1 << 20)
+}
+
 /// Refuses a subscription whose record might not fit into a batch.
 pub fn check_names(names: Option<&[Cow<'_, str>]>, cluster: &dyn Cluster) -> Result<(), Refusal> {
     let bytes: usize = names.into_iter().flatten().map(|it| it.len() + 2).sum();
     check_rules(&[(
-        bytes > cluster.batch_bytes_max() / 2,
+        bytes > subscription_budget_bytes(cluster) / 2,
         "SubscribedTopicNames can't be larger than half of max.message.bytes of __consumer_offsets.",
     )])
 }

@@ -280,6 +280,11 @@ fn a_conversion_counts_compressed_bytes_and_is_one_batch() {
     let types = harness.appends[0].records.iter().map(|it| it.key[1]);
     assert_eq!(Vec::from_iter(types), [2, 5, 3, 7, 6, 8]);
     harness.beat(&mut new);
+    for client in [&mut old, &mut new] {
+        client.names.push("c".repeat(200));
+    }
+    harness.rejoin(&mut old);
+    harness.beat(&mut new);
     harness.send(Client { epoch: -1, ..new }.request());
     assert!(harness.finish(Ok(())) && harness.groups.modern.is_empty());
 }
