@@ -164,7 +164,11 @@ mod long {
         });
         cluster.create_topic_on("jobs", &[1], 1);
         cluster.produce(1, "jobs", &[b"job"]);
-        let partition = SharePartition::first(&cluster[1], "workers", "jobs");
+        // A request to another broker has a timeout of its own.
+        let partition = (0..100)
+            .map(|it| SharePartition::first(&cluster[1], &it.to_string(), "jobs"))
+            .find(|it| it.share_coordinator(&cluster[1]) == 1)
+            .unwrap();
         let coordinator = &cluster[partition.group_coordinator(&cluster[1])];
         assert_eq!(partition.reset(coordinator, 0), 0);
         let mut member = ShareSession::new(cluster[1].connect(), &partition, "a");
