@@ -313,11 +313,7 @@ fn followers_with_stores_of_their_own_keep_their_segments() {
     let own_store = |id, setup| tiered::configure(setup, &stores[id as usize - 1]);
     let mut cluster = tiered::cluster_of(&stores[0], &[Target::Chiplog; 2], &own_store);
     let mut log = Log::create_on(&cluster, "t", &[1, 2]);
-    // Broker 2 has copied to its store too, so it takes that for the right one.
-    let mut other = Log::create_on(&cluster, "other", &[2, 1]);
-    log.write_segments(&cluster[1], 2);
-    other.write_segments(&cluster[2], 1);
-    log.wait_until_tiered(&cluster[1]);
+    log.tier(&cluster[1], 2);
     cluster[2].wait_for_line(&["t-0", "lacks the segments that broker 1 has copied"]);
     restart(&mut cluster[2]);
     cluster.wait_for_isr(&[1, 2], "t", 1, &[1, 2]);
