@@ -72,7 +72,20 @@ impl Source {
             if let Some(source) = key.or_else(web) {
                 return Ok(Some(source));
             }
-            match (profile(), container().or(last)) {
+            if let Some(role) = container() {
+                // The SDK prefers the profile, but an upgrade must not change the identity of a node.
+                if let Ok(Some(profile)) = profile() {
+                    tracing::warn!(
+                        "{} is used, although AWS's SDK would use {}. To use that, set \
+                         rsm.config.storage.aws.credentials.provider.class=\
+                         software.amazon.awssdk.auth.credentials.ProfileCredentialsProvider",
+                        role.name(),
+                        profile.name()
+                    );
+                }
+                return Ok(Some(role));
+            }
+            match (profile(), last) {
                 // As in the SDK, a profile for other programs does not keep a node from its role.
                 (Err(error), Some(role)) => {
                     tracing::warn!("{error}; {} is asked instead", role.name());

@@ -124,6 +124,19 @@ fn a_profile_is_joined_from_both_files() {
 }
 
 #[test]
+fn a_container_keeps_its_role_beside_a_profile() {
+    let home = home(
+        "[default]\naws_access_key_id = id\naws_secret_access_key = secret",
+        "",
+    );
+    let home = ("HOME", home.path().to_str().unwrap());
+    let alone = choose(Credentials::Environment, &[home]);
+    assert!(matches!(alone, Ok(Source::File(_))), "{alone:?}");
+    let in_container = choose(Credentials::Environment, &[home, ECS]);
+    assert!(matches!(in_container, Ok(Source::Container(_))));
+}
+
+#[test]
 fn a_profile_that_cannot_be_used_is_an_error_only_without_a_role() {
     let home = home("[default]\ncredential_process = program", "");
     let home = ("HOME", home.path().to_str().unwrap());
