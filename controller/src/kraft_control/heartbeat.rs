@@ -36,8 +36,8 @@ pub fn heartbeat(
     let session = sessions.extended(broker, context.now);
     session.offset = Offset(request.current_metadata_offset);
     session.log_ends = leaderless::reported_log_ends(context.image, request);
+    session.newer_logs = newer_logs_of(request);
     let mut records = leaderless::amend_registration(context, broker, request);
-    records.extend(newer_logs::catch_up(context.image, &newer_logs_of(request)));
     let image = &context.image_after(&records);
     records.extend(after_failed_directories(
         &KraftDecisionContext { image, ..*context },
@@ -75,7 +75,9 @@ pub fn heartbeat(
     let image = &context.image_after(&changes);
     let after = KraftDecisionContext { image, ..*context };
     records.extend(changes);
-    records.extend(leaderless::elect_longest_logs(&after, sessions));
+    let elections = leaderless::elect_longest_logs(&after, sessions);
+    let raised = raise_epochs(&after, sessions, &elections);
+    records.extend(elections.into_iter().chain(raised));
     let outcome = BrokerHeartbeatResponse {
         is_caught_up,
         is_fenced,
@@ -83,6 +85,35 @@ pub fn heartbeat(
         ..BrokerHeartbeatResponse::default()
     };
     Ok(MetadataRecordsAndResponse { records, outcome })
+}
+
+/// Gives leaders a later epoch than their logs have, together with their election. The report of a follower raises nothing:
+/// an earlier epoch keeps it from following a leader that lacks its records.
+fn raise_epochs(
+    context: &KraftDecisionContext<'_>,
+    sessions: &KraftBrokerSessions,
+    elections: &[MetadataRecord],
+) -> Vec<MetadataRecord> {
+    let mut reported = Vec::new();
+    for broker in context.image.brokers() {
+        let logs = sessions
+            .of(broker)
+            .into_iter()
+            .flat_map(|it| &it.newer_logs);
+        reported.extend(logs.map(|log| (broker.id, *log)));
+    }
+    if reported.is_empty() {
+        return Vec::new();
+    }
+    let image = &context.image_after(elections);
+    let of_leader = |(broker, log): (BrokerId, NewerLog)| {
+        let partition = image.topic_by_id(log.topic_id)?.partition(log.index)?;
+        (partition.leader == Some(broker)).then_some(log)
+    };
+    newer_logs::catch_up(
+        image,
+        &Vec::from_iter(reported.into_iter().filter_map(of_leader)),
+    )
 }
 
 /// The logs whose records have a later epoch than the broker found in the metadata.

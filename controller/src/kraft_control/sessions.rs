@@ -7,6 +7,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, 
 
 use super::leadership::PartitionOfTopic;
 use crate::image::{MetadataImage, RegisteredBroker};
+use crate::newer_logs::NewerLog;
 use crate::partition_rules::ReplicaLogEnd;
 use crate::partition_rules::compare_logs::{LogState, Replica, Report};
 
@@ -38,6 +39,8 @@ pub(super) struct KraftBrokerSession {
     pub shutdown_offset: Option<Offset>,
     /// What its last heartbeat reported of partitions without a leader. No log grows within such a leader epoch.
     pub log_ends: BTreeMap<(Uuid, PartitionIndex, LeaderEpoch), ReplicaLogEnd>,
+    /// What it reported of logs with a later leader epoch than their partitions.
+    pub newer_logs: Vec<NewerLog>,
 }
 
 impl KraftBrokerSessions {
@@ -61,6 +64,7 @@ impl KraftBrokerSessions {
             offset: Offset(-1),
             shutdown_offset: None,
             log_ends: BTreeMap::new(),
+            newer_logs: Vec::new(),
         };
         let session = self.heard.entry(broker.id).or_insert_with(new);
         if session.epoch != broker.epoch {

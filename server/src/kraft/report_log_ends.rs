@@ -6,7 +6,8 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::MetadataImage;
+use controller::image::{MetadataImage, PartitionImage};
+use controller::replica_directories::are_recorded;
 use engine::log::Log;
 use protocol::ids::{LeaderEpoch, PartitionIndex};
 use protocol::messages::broker_heartbeat::ChiplogLogEnd;
@@ -17,18 +18,16 @@ use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard_requests::offset_lookup::epoch_of_last_record;
 
-/// Has the heartbeats report the logs of a starting broker that have a later epoch than their partitions, before it is elected.
+/// Has the heartbeats report the logs of a starting broker that have a [`newer_epoch`], before it is elected.
 pub fn report_newer<'a>(
     status: &KraftBrokerStatus,
     image: &MetadataImage,
     logs: impl Iterator<Item = (TopicIdPartition, &'a Log)>,
 ) {
     let newer = |(key, log): (TopicIdPartition, &Log)| {
-        let (known, own) = (
-            key.state_in(image)?.leader_epoch,
-            epoch_of_last_record(log)?,
-        );
-        (own > known).then(|| ChiplogLogEnd {
+        let state = key.state_in(image)?;
+        let (known, own) = (state.leader_epoch, newer_epoch(log, state)?);
+        are_recorded(image).then(|| ChiplogLogEnd {
             topic_id: key.topic_id,
             partition_index: key.partition.0,
             leader_epoch: known.0,
@@ -36,15 +35,14 @@ pub fn report_newer<'a>(
             end_offset: log.log_end_offset().0,
         })
     };
-    let newer = Vec::from_iter(logs.filter_map(newer));
-    if !newer.is_empty() {
-        tracing::warn!(
-            partitions = newer.len(),
-            "logs have later leader epochs than the cluster's metadata, as after the controllers were put back from a backup. \
-             chiplog's controller raises the epochs; Kafka's does not. See docs/recover.md"
-        );
-    }
-    status.set_log_ends(newer);
+    status.set_log_ends(logs.filter_map(newer).collect());
+}
+
+/// The epoch of a tiered log's last record, if its partition has an earlier one. A leader in that one would no longer find its
+/// later remote segments.
+pub fn newer_epoch(log: &Log, state: &PartitionImage) -> Option<LeaderEpoch> {
+    epoch_of_last_record(log)
+        .filter(|it| *it > state.leader_epoch && log.config().tiering.is_some())
 }
 
 /// Runs on the metadata shard.

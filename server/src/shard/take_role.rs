@@ -95,6 +95,17 @@ impl Shard {
                 "ZooKeeper",
                 "Stop all brokers and run `chiplog recover-zookeeper` for each",
             ),
+            Some(_)
+                if partition
+                    .log()
+                    .is_ok_and(|log| log.config().tiering.is_some()) =>
+            {
+                (
+                    "the metadata quorum",
+                    "Start all its replicas, so that chiplog's controller can elect the longest log. If this line is repeated after \
+                 that, see docs/recover.md",
+                )
+            }
             Some(_) => (
                 "the metadata quorum",
                 "Start the controllers with their newest metadata log, or remove this log while the broker is stopped",

@@ -32,6 +32,7 @@ use super::lost_logs::NAMED_MAX;
 use super::restored_directories::LastRun;
 use crate::inter_broker::endpoint::endpoint_of;
 use crate::inter_broker::query_replica_logs::{ComparedReplicaLogs, query};
+use crate::kraft::report_log_ends::newer_epoch;
 use crate::metadata::assign_directories::{
     is_candidate, replaces_last_in_sync, report_directories,
 };
@@ -60,7 +61,7 @@ pub(super) fn note_log_ends(
     if !are_recorded(image) {
         return;
     }
-    let (me, mut replaced) = (node.broker_id, Vec::new());
+    let (me, mut replaced, mut newer) = (node.broker_id, Vec::new(), Vec::new());
     let is_compared = image.broker(me).is_some_and(|it| it.compares_logs);
     for assigned @ ShardAssignedLog { key, log, .. } in logs.iter().flatten() {
         // An unclean election has given up what the others have. Its mark stays until one of them is in sync.
@@ -96,7 +97,12 @@ pub(super) fn note_log_ends(
                         .contains(&node.directories.id_of(log))
             }
         };
-        if is_older {
+        // Then the metadata is the older copy, and its in-sync replicas may have fallen behind since.
+        let is_newer = is_compared && newer_epoch(log, state).is_some();
+        if is_newer {
+            node.comparisons.mark_incomplete(&comparison);
+            newer.push(name.to_string());
+        } else if is_older {
             node.comparisons.mark_incomplete(&comparison);
             replaced.push(match committed {
                 Some(committed) => format!("{name} (log end {end}, committed up to {committed})"),
@@ -109,6 +115,13 @@ pub(super) fn note_log_ends(
         }
     }
     report_withheld(&replaced, "this broker had");
+    for names in newer.chunks(NAMED_MAX) {
+        tracing::warn!(
+            "the tiered logs {} have later leader epochs than the metadata, as after the controllers were put back from a backup. \
+             The controller elects the longest log once all replicas run; remove none",
+            names.join(", ")
+        );
+    }
 }
 
 /// Whether a log was deleted, or may be from a backup.
