@@ -174,7 +174,8 @@ fn invalid(text: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, text)
 }
 
-fn can_be_tiered(topic: &str) -> bool {
+/// False for the internal topics.
+pub fn can_be_tiered(topic: &str) -> bool {
     !topic_name::is_internal(topic) && topic != topic_name::REMOTE_LOG_METADATA
 }
 

@@ -83,6 +83,8 @@ pub struct LogConfig {
     pub tiering: Option<Tiering>,
     /// `remote.log.delete.on.disable` of a topic that is not tiered: its logs give up their remote records.
     pub deletes_remote_records: bool,
+    /// Whether the node has a remote store.
+    pub has_store: bool,
     /// `min.cleanable.dirty.ratio`: a log is compacted when more than this share of it is dirty.
     pub cleanable_ratio_min: f64,
     /// `min.compaction.lag.ms`: segments with younger records are not compacted.
@@ -148,6 +150,7 @@ impl Default for LogConfig {
             retention_bytes_max: None,
             tiering: None,
             deletes_remote_records: false,
+            has_store: false,
             cleanable_ratio_min: 0.5,
             compaction_lag_ms_min: 0,
             compaction_lag_ms_max: i64::MAX,

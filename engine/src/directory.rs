@@ -377,6 +377,7 @@ impl LogDirectory {
             topic_partition: partition.clone(),
             config,
             log_start: Offset::ZERO,
+            is_start_listed: false,
             recovery_point: Offset::ZERO,
             clean: true,
             may_have_gaps: false,
@@ -400,19 +401,20 @@ impl LogDirectory {
         let may_have_gaps = config.cleanup.compact
             || checkpoints.cleaned.contains_key(partition)
             || checkpoints.in_doubt;
+        let is_start_listed = checkpoints.log_starts.contains_key(partition);
         let mut log = Log::load(LogLoadParams {
             directory: path,
             topic_partition: partition.clone(),
             config,
             log_start: of(&checkpoints.log_starts),
+            is_start_listed,
             recovery_point: of(&checkpoints.recovery_points),
             clean: self.clean,
             may_have_gaps,
             now,
             health: self.health.clone(),
         })?;
-        let is_listed = checkpoints.log_starts.contains_key(partition);
-        log.is_start_guessed = !is_listed && log.has_remote_part();
+        log.is_start_guessed = !is_start_listed && log.has_remote_part();
         log.set_cleaned_to(checkpoints.cleaned.get(partition).copied());
         Ok(log)
     }

@@ -117,6 +117,7 @@ impl TestLog {
             directory: self.directory.clone(),
             topic_partition: TopicPartition::new("t", PartitionIndex(0)),
             config: self.config.clone(),
+            is_start_listed: false,
             log_start,
             recovery_point,
             clean,

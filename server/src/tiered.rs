@@ -221,8 +221,8 @@ fn report_lost_tiering(shard: &Shard, partition: &Partition) {
         tracing::warn!(
             partition = %partition.name(),
             "the log has records in tiered storage, but its topic lacks remote.storage.enable=true, as after older metadata was put \
-             back. Nothing is copied or expires. Set the topic's retention again, and then that key; or set \
-             remote.log.delete.on.disable=true to delete the remote records{more}"
+             back. Nothing is copied or expires. Set the topic's retention again, and then that key; or delete the remote \
+             records with remote.log.delete.on.disable=true (if that is set already, remove it and set it again){more}"
         );
     }
 }

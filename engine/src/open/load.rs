@@ -49,6 +49,8 @@ pub(crate) struct LogLoadParams {
     pub(crate) topic_partition: TopicPartition,
     pub(crate) config: Arc<LogConfig>,
     pub(crate) log_start: Offset,
+    /// The checkpoint has an entry with `log_start`.
+    pub(crate) is_start_listed: bool,
     pub(crate) recovery_point: Offset,
     /// The log was closed cleanly.
     pub(crate) clean: bool,
@@ -252,20 +254,22 @@ impl LogLoader {
 
     /// Brings the settings and the mark of a remote part into agreement. Returns the topic's settings if it has replaced them.
     fn keep_remote_part(&mut self, first_base: Offset) -> io::Result<Option<Arc<LogConfig>>> {
-        let (directory, config) = (&self.directory, &mut self.from.config);
-        let starts_earlier = self.from.log_start < first_base;
-        if config.tiering.is_some() {
-            // Kafka and earlier releases write no mark. Without one the log works all the same.
-            if starts_earlier && let Err(error) = remote_part::mark(directory) {
-                tracing::warn!(directory = %directory.display(), %error, "could not write chiplog.tiered");
-            }
-        } else if remote_part::is_marked(directory)? {
-            match remote_part::keeping(config).filter(|_| starts_earlier) {
-                Some(kept) => return Ok(Some(std::mem::replace(config, kept))),
-                None => remote_part::unmark(directory)?,
-            }
+        let (directory, from) = (&self.directory, &mut self.from);
+        // Kafka and earlier releases write no mark. After a clean stop only a tiered log has a listed start below its segments.
+        let was_tiered = from.config.tiering.is_some()
+            || (from.config.has_store && from.clean && from.is_start_listed)
+            || remote_part::is_marked(directory)?;
+        if !was_tiered {
+            return Ok(None);
         }
-        Ok(None)
+        if from.log_start >= first_base {
+            return remote_part::unmark(directory).map(|()| None);
+        }
+        if let Err(error) = remote_part::mark(directory) {
+            tracing::warn!(directory = %directory.display(), %error, "could not write chiplog.tiered");
+        }
+        let kept = remote_part::keeping(&from.config);
+        Ok(kept.map(|it| std::mem::replace(&mut from.config, it)))
     }
 
     /// Opens the last segment. A log that ends before its start offset is emptied.

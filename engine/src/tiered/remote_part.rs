@@ -4,6 +4,8 @@
 //! be inferred: followers would adopt it, and the objects below it would be deleted once the setting is repeated.
 //! So the log stays tiered, and neither copies nor expires anything, since the topic's limits are out of date too.
 //!
+//! A request that is in the settings when the log is opened does not count: it may be older than the remote records.
+//!
 //! An empty file in the log's directory tells such a log from one whose old segments have expired.
 
 use crate::config::{LogConfig, Tiering};
@@ -23,7 +25,9 @@ impl Log {
 
     /// Takes the topic's settings, or those of [`keeping`] if they would give up a remote part without a request.
     pub(crate) fn apply_topic_config(&mut self, config: Arc<LogConfig>, has_remote_part: bool) {
-        let kept = keeping(&config).filter(|_| has_remote_part);
+        let before = self.untiered_config.as_ref().unwrap_or(&self.config);
+        let is_requested = config.deletes_remote_records && !before.deletes_remote_records;
+        let kept = keeping(&config).filter(|_| has_remote_part && !is_requested);
         self.untiered_config = kept.is_some().then(|| config.clone());
         self.config = kept.unwrap_or(config);
         self.was_tiered |= self.config.tiering.is_some();
@@ -40,9 +44,9 @@ impl Log {
     }
 }
 
-/// The settings that keep a remote part; `None` if `config` is tiered, or has it deleted.
+/// The settings that keep a remote part; `None` if `config` is tiered.
 pub(crate) fn keeping(config: &LogConfig) -> Option<Arc<LogConfig>> {
-    if config.tiering.is_some() || config.deletes_remote_records {
+    if config.tiering.is_some() {
         return None;
     }
     let mut kept = LogConfig {

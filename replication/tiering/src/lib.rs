@@ -8,6 +8,7 @@
 //! Leaders write [`Event`]s to `__remote_log_metadata`, and each broker builds an [`Index`] of them for each partition.
 //! Nothing fences a former leader, so a replica judges the segments by its own [`History`] of leader epochs.
 
+mod continuation;
 mod event;
 mod expiry;
 mod history;
@@ -18,6 +19,7 @@ mod segment;
 mod tests;
 mod unlisted;
 
+pub use continuation::{LastBatch, Relation};
 pub use event::{Event, EventError, State, metadata_partition};
 pub use expiry::{Expiry, LeaderLog, Retention};
 pub use history::{EpochStart, History};

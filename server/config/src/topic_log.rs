@@ -133,6 +133,7 @@ impl TopicSettings {
             settings.log.cleanup.compact = false;
         }
         settings.log.deletes_remote_records = tiered::deletes_remote_records(image, topic);
+        settings.log.has_store = broker.fixed().tiering.is_some();
         settings
     }
 }

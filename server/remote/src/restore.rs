@@ -26,6 +26,8 @@ pub struct Survey {
     pub damaged: Vec<(Offset, String)>,
     /// The number of segments that are left out because their broker has written those offsets again.
     pub abandoned: usize,
+    /// The end of the complete segment that was uploaded last.
+    pub last_upload_end: Offset,
 }
 
 /// A log in the store.
@@ -56,6 +58,8 @@ impl Survey {
                 Err(reason) => survey.damaged.push((stored.name.start, reason)),
             }
         }
+        let last = segments.iter().max_by_key(|it| (it.event_time, it.end));
+        survey.last_upload_end = last.map_or(Offset::ZERO, |it| it.end);
         let complete = segments.len();
         let mut segments = without_abandoned(segments);
         survey.abandoned = complete - segments.len();

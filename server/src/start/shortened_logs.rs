@@ -4,70 +4,59 @@
 //! Such a log is emptied, and its partition gets a restored end, from which `tiered/restore` does the rest. If the store does not
 //! respond, the node starts all the same, and `tiered/compare` reports the records that are left behind.
 
-use std::cell::OnceCell;
+use std::cell::Cell;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
-use controller::MetadataImage;
 use controller::newer_logs::{NewerLog, StoredEnd};
+use controller::{MetadataImage, tiered};
 use engine::log::Log;
 use protocol::batch::BatchView;
 use protocol::ids::{LeaderEpoch, Offset, ProducerId};
 use remote::inventory::Stored;
-use remote::restore::{StoredLog, Survey};
-use remote::{ReadRequest, Store};
-use tiering::History;
+use remote::restore::{EPOCH_GAP, StoredLog, Survey};
+use remote::{ErrorKind, ReadRequest, Store};
+use tiering::{History, LastBatch, Relation, Segment};
 
 use super::BrokerStartOrRunError;
 use super::load_logs::ShardAssignedLog;
 use crate::clock;
+use crate::entropy;
 use crate::metadata::startup_records;
 use crate::metadata::store::StandaloneMetadataStore;
 use crate::partition::TopicIdPartition;
-use crate::tiered::folder;
+use crate::tiered::{Error, folder};
 
 /// How long a store that does not respond delays the start.
 const LIST_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// How a log relates to a longer one in the store.
-#[derive(Clone, Copy, PartialEq)]
-enum Relation {
-    /// The store has all its records.
-    Stored,
-    /// It is an earlier state of that log, with records that the store no longer has.
-    Earlier,
-    /// It has other records at the same offsets.
-    Diverged,
+/// What the store has beyond a log.
+enum Found {
+    Nothing,
+    Longer(StoredLog, Relation),
+    Unknown,
 }
 
-/// Also gives each partition a later leader epoch than the records of its log and of the store have.
+/// Also gives each partition a leader epoch that neither the records of its log nor those of the store have.
 pub(super) fn continue_after_store(
     metadata: &mut dyn StandaloneMetadataStore,
     store: Option<&Store>,
     logs: &mut [Vec<ShardAssignedLog>],
 ) -> Result<(), BrokerStartOrRunError> {
-    let (image, failure) = (metadata.image(), OnceCell::new());
-    let find = async |assigned: &ShardAssignedLog| {
-        let store =
-            store.filter(|_| failure.get().is_none() && is_tiered(&image, &assigned.log))?;
-        let found = longer_log(store, assigned.key, &assigned.log).await;
-        found.map_err(|error| failure.set(error)).ok()?
+    let (image, is_store_down) = (metadata.image(), Cell::new(false));
+    let find = async |assigned: &ShardAssignedLog| match store {
+        Some(store) if may_be_stored(&image, &assigned.log) => {
+            find(store, assigned, &is_store_down).await
+        }
+        _ => Found::Nothing,
     };
     let found = remote::block_on(remote::in_parallel(logs.iter().flatten().map(find)));
-    if let Some(error) = failure.get() {
-        tracing::warn!(
-            %error,
-            "could not compare the tiered logs with the store. If they come from a backup or a disk was lost, keep producers away and \
-             restart the node when the store is back: new records would take the offsets of stored ones"
-        );
-    }
-    let newer = |(assigned, found): (&ShardAssignedLog, &Option<_>)| {
-        newer(&image, assigned, found.as_ref())
-    };
-    let newer = Vec::from_iter(logs.iter().flatten().zip(&found).filter_map(newer));
+    let all = logs.iter().flatten().zip(&found);
+    let newer = Vec::from_iter(all.filter_map(|(assigned, found)| newer(&image, assigned, found)));
     startup_records::catch_up(metadata, &newer)?;
     for (assigned, found) in logs.iter_mut().flatten().zip(found) {
-        if let Some((stored, relation)) = found.filter(|it| it.1 != Relation::Diverged) {
+        if let Found::Longer(stored, relation @ (Relation::Stored | Relation::Earlier)) = found {
             empty(&mut assigned.log, stored.offsets.end, relation).map_err(|source| {
                 BrokerStartOrRunError::System {
                     what: "could not let a log continue after its records in tiered storage",
@@ -79,15 +68,31 @@ pub(super) fn continue_after_store(
     Ok(())
 }
 
-fn is_tiered(image: &MetadataImage, log: &Log) -> bool {
-    controller::tiered::is_tiered(image, &log.topic_partition().topic)
+/// A backup may be from before its topic was tiered.
+fn may_be_stored(image: &MetadataImage, log: &Log) -> bool {
+    let topic = &log.topic_partition().topic;
+    tiered::can_be_tiered(topic) && !tiered::deletes_remote_records(image, topic)
 }
 
-async fn longer_log(
-    store: &Store,
-    key: TopicIdPartition,
-    log: &Log,
-) -> Result<Option<(StoredLog, Relation)>, Box<dyn std::error::Error>> {
+async fn find(store: &Store, assigned: &ShardAssignedLog, is_store_down: &Cell<bool>) -> Found {
+    if is_store_down.get() {
+        return Found::Unknown;
+    }
+    let found = longer_log(store, assigned.key, &assigned.log).await;
+    found.unwrap_or_else(|error| {
+        let is_outage = matches!(&error, Error::Store(it) if it.kind == ErrorKind::Unavailable);
+        if !is_store_down.replace(is_outage || is_store_down.get()) {
+            tracing::warn!(
+                partition = %assigned.log.topic_partition(), %error,
+                "could not compare the tiered logs with the store. If they come from a backup or a disk was lost, keep producers \
+                 away, and restart the node when the cause is gone: new records would take the offsets of stored ones"
+            );
+        }
+        Found::Unknown
+    })
+}
+
+async fn longer_log(store: &Store, key: TopicIdPartition, log: &Log) -> Result<Found, Error> {
     let folder = folder(&log.topic_partition().topic, key);
     // The active segment was not uploaded when this log was last written.
     let from = log.active_segment_offset();
@@ -95,44 +100,44 @@ async fn longer_log(
         .may_have_segment_from(&folder, from, LIST_WAIT_MAX)
         .await?
     {
-        return Ok(None);
+        return Ok(Found::Nothing);
     }
     let objects = Stored::group(store.list(&folder).await?);
     if objects.iter().all(|it| it.name.start < from) {
-        return Ok(None);
+        return Ok(Found::Nothing);
     }
     let survey = Survey::of(store, &objects).await?;
     let Some(stored) = survey
         .log
         .filter(|it| it.offsets.end > log.log_end_offset())
     else {
-        return Ok(None);
+        return Ok(Found::Nothing);
     };
-    let relation = relation(store, log, &stored).await?;
-    Ok(Some((stored, relation)))
+    let last_batch = compare_last_batch(store, log, &stored).await?;
+    let relation = Relation::of(log.log_end_offset(), survey.last_upload_end, last_batch);
+    Ok(Found::Longer(stored, relation))
 }
 
-/// Leader epochs do not show it, since a node that starts from a backup uses them again. The last batch does.
-async fn relation(
+async fn compare_last_batch(
     store: &Store,
     log: &Log,
     stored: &StoredLog,
-) -> Result<Relation, Box<dyn std::error::Error>> {
+) -> Result<LastBatch, Error> {
     let Some(last) = log.last_batch_blocking()? else {
-        return Ok(Relation::Stored);
+        return Ok(LastBatch::None);
     };
     let history = History::new(stored.epochs.iter().copied(), stored.offsets.end);
     let mut segments = stored.segments.iter();
-    let has_last = |it: &&std::sync::Arc<tiering::Segment>| {
+    let has_last = |it: &&Arc<Segment>| {
         it.start <= last.base_offset && history.common_end(it) > Some(last.base_offset)
     };
     let Some(segment) = segments.clone().find(has_last) else {
         let is_earlier = segments
             .any(|it| it.end == stored.offsets.end && it.max_timestamp >= last.max_timestamp);
         return Ok(if is_earlier {
-            Relation::Earlier
+            LastBatch::Earlier
         } else {
-            Relation::Diverged
+            LastBatch::Other
         });
     };
     let request = ReadRequest {
@@ -148,34 +153,39 @@ async fn relation(
             .iter()
             .all(|it| it.start >= local.end || it.end <= local.start);
     Ok(match BatchView::first_of(&batches.bytes) {
-        Ok(batch) if batch.header == last && is_whole => Relation::Stored,
-        Ok(batch) if batch.header == last => Relation::Earlier,
-        _ => Relation::Diverged,
+        Ok(batch) if batch.header == last && is_whole => LastBatch::Equal,
+        Ok(batch) if batch.header == last => LastBatch::Earlier,
+        _ => LastBatch::Other,
     })
 }
 
-fn newer(
-    image: &MetadataImage,
-    assigned: &ShardAssignedLog,
-    found: Option<&(StoredLog, Relation)>,
-) -> Option<NewerLog> {
+fn newer(image: &MetadataImage, assigned: &ShardAssignedLog, found: &Found) -> Option<NewerLog> {
     let now = assigned.key.state_in(image)?.leader_epoch;
     let own = assigned.log.latest_epoch().filter(|it| *it > now);
-    let continued = found.filter(|it| it.1 != Relation::Diverged);
+    let after = |epoch: LeaderEpoch, gap| Some(LeaderEpoch(epoch.0.saturating_add(gap)));
+    let (epoch, stored) = match found {
+        Found::Longer(log, relation) => {
+            let end = StoredEnd {
+                offset: log.offsets.end,
+                producer_id: log.producers.highest_id.unwrap_or(ProducerId(0)),
+            };
+            (
+                own.max(after(log.last_epoch(), EPOCH_GAP)),
+                (*relation != Relation::Diverged).then_some(end),
+            )
+        }
+        // If this is a backup, the next epochs are in the store. A random gap also differs from that of an earlier start.
+        Found::Unknown if assigned.log.config().tiering.is_some() => {
+            let random = entropy::random_u64() % (10 * EPOCH_GAP) as u64;
+            (after(own.unwrap_or(now), EPOCH_GAP + random as i32), None)
+        }
+        Found::Unknown | Found::Nothing => (own, None),
+    };
     Some(NewerLog {
         topic_id: assigned.key.topic_id,
         index: assigned.key.partition,
-        epoch: own.max(found.map(|it| {
-            LeaderEpoch(
-                it.0.last_epoch()
-                    .0
-                    .saturating_add(remote::restore::EPOCH_GAP),
-            )
-        }))?,
-        stored: continued.map(|(it, _)| StoredEnd {
-            offset: it.offsets.end,
-            producer_id: it.producers.highest_id.unwrap_or(ProducerId(0)),
-        }),
+        epoch: epoch?,
+        stored,
     })
 }
 

@@ -16,6 +16,7 @@ use remote::inventory::Stored;
 use tiering::{Correction, Index, Segment, State};
 
 use super::{Error, Tiered, expire, folder, leads, remote, writer};
+use crate::logging::rate_limit::LineLimit;
 use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::task_lock::ShardLocalAsyncMutex;
@@ -79,8 +80,15 @@ pub async fn with_store(shard: &Rc<Shard>, partition: &Partition) -> Result<bool
     };
     partition.confirm_start(&listed);
     unlisted.retain(|it| listed.state(it.id.uuid).is_none());
-    let (later, unlisted): (Vec<_>, _) = unlisted.into_iter().partition(|it| it.end > first_own);
-    report_other_records(partition, first_own, later.iter());
+    if let (Ok(history), Ok(end)) = (partition.history(), partition.written_end()) {
+        let is_other =
+            |it: &mut Arc<Segment>| it.end > first_own && history.common_end(it) != Some(it.end);
+        let others = Vec::from_iter(unlisted.extract_if(.., is_other));
+        let from = others
+            .iter()
+            .map(|it| history.common_end(it).unwrap_or(it.start));
+        report_other_records(partition, from.fold(end, Offset::min), others.iter());
+    }
     let compared = Compared { at, unlisted };
     all.done.borrow_mut().insert(key, compared);
     // A former leader may have deleted segments, and clients must not wait a round for the new log start.
@@ -146,6 +154,7 @@ async fn correct(
     if unrecorded.is_empty() && absent.is_empty() {
         return Ok(Vec::new());
     }
+    let missing = Vec::from_iter(absent.iter().filter(|it| it.end > offsets.start).cloned());
     let listed = index.clone();
     let decided = ring::compute(move || {
         let unlisted = listed.unlisted(unrecorded, &history);
@@ -170,7 +179,26 @@ async fn correct(
             "__remote_log_metadata had other segments than the store, as after it was lost or put back from a backup; corrected it"
         );
     }
+    report_missing(
+        partition,
+        missing.iter().filter(|it| !correction.delete.contains(it)),
+    );
     Ok(unlisted)
+}
+
+/// Nothing shows whether they have expired after a backup or were removed by mistake, so the log start stays.
+fn report_missing<'a>(partition: &Partition, segments: impl Iterator<Item = &'a Arc<Segment>>) {
+    static LINES: LineLimit = LineLimit::few();
+    let offsets = segments.map(|it| (it.start, it.end));
+    if let Some((start, end)) = offsets.reduce(|all, it| (all.0.min(it.0), all.1.max(it.1)))
+        && let Some(more) = LINES.due(partition.key)
+    {
+        tracing::error!(
+            partition = %partition.name(),
+            "the store lacks segments between the offsets {start} and {end}, and consumers stop at them. If a backup was put back and they \
+             were deleted after it was taken, delete the records before offset {end} again. Otherwise run `chiplog tiered check`{more}"
+        );
+    }
 }
 
 /// Where the log ended when this leadership began. No earlier leader of this log has uploaded anything beyond it.
@@ -190,8 +218,9 @@ pub fn report_other_records<'a>(
     if let Some(end) = segments.map(|it| it.end).max() {
         tracing::error!(
             partition = %partition.name(),
-            "the log has new records from offset {from} on, but tiered storage has records up to {}, as after a backup was put back, \
-             a lost disk or an unclean election. They are not served; see docs/restore.md",
+            "the log has other records or none from offset {from} on, but tiered storage has records up to {}, as after a backup was \
+             put back, a lost disk or an unclean election. They are not served. A standalone node whose log has taken no new records \
+             gets them back at its next start; otherwise see docs/restore.md",
             end - 1
         );
     }

@@ -21,14 +21,12 @@ const SEGMENTS_MAX: usize = 64;
 
 pub async fn due_segments(shard: &Rc<Shard>, partition: &Rc<Partition>) -> Next {
     let (remote, key) = (remote(shard), partition.key);
-    let due = match is_tiered(partition) {
-        _ if !leads(shard, partition) => None,
-        true => apply_retention(shard, partition),
-        false => after_disabling(shard, partition),
-    };
-    let mut due = due.unwrap_or_default();
-    if let Some(own) = shard.service::<Tiered>().unfinished.borrow().get(&key) {
-        due.retain(|it| it.id != own.id);
+    let mut due = decide(shard, partition);
+    let mut compared = Ok(true);
+    if !due.is_empty() && !compare::is_done(shard, partition) {
+        compared = compare::with_store(shard, partition).await;
+        // The comparison may have found that a segment has the only copy of its records.
+        due = decide(shard, partition);
     }
     let set_lag = |due: &[Arc<Segment>]| {
         let bytes = due.iter().map(|it| u64::from(it.size)).sum();
@@ -38,7 +36,7 @@ pub async fn due_segments(shard: &Rc<Shard>, partition: &Rc<Partition>) -> Next 
     };
     set_lag(&due);
     let deleted = async {
-        match due.is_empty() || compare::with_store(shard, partition).await? {
+        match compared? {
             true => delete(shard, key, &due).await,
             false => Ok(()),
         }
@@ -56,6 +54,20 @@ pub async fn due_segments(shard: &Rc<Shard>, partition: &Rc<Partition>) -> Next 
     });
     remote.change_status(key, |it| it.delete_failure = failure);
     Next::InNextRound
+}
+
+fn decide(shard: &Shard, partition: &Partition) -> Vec<Arc<Segment>> {
+    let due = match is_tiered(partition) {
+        _ if !leads(shard, partition) => None,
+        true => apply_retention(shard, partition),
+        false => after_disabling(shard, partition),
+    };
+    let mut due = due.unwrap_or_default();
+    let unfinished = shard.service::<Tiered>().unfinished.borrow();
+    if let Some(own) = unfinished.get(&partition.key) {
+        due.retain(|it| it.id != own.id);
+    }
+    due
 }
 
 /// Raises the log start, and returns the segments to delete.

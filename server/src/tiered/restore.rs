@@ -8,6 +8,7 @@
 
 use std::error::Error;
 use std::rc::Rc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use coordinator::state_machine::ProducerIdAndEpoch;
@@ -108,7 +109,7 @@ async fn restore(
     let (Some(end), role) = (due_end(partition), partition.leader_epoch()) else {
         return Ok(());
     };
-    if !is_tiered(partition) {
+    if controller::tiered::deletes_remote_records(&shard.image(), &partition.topic) {
         tracing::warn!(partition = %partition.name(), %end, "tiering was disabled before the restore; the log begins empty");
         return Ok(partition
             .truncate(TruncationTarget::BeginAt(end), role)
@@ -119,6 +120,9 @@ async fn restore(
         shard.node.remote.as_ref().ok_or("tiered storage is off")?,
         &partition.key,
     );
+    // A backup may be from before the topic was tiered.
+    logs.has_lost_tiering
+        .fetch_or(!is_tiered(partition), Ordering::Relaxed);
     if ring::timer::timeout(RETRY_DELAY_MAX, logs.wait_until(|| logs.index(key)))
         .await
         .is_err()

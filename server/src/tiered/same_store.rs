@@ -68,7 +68,7 @@ impl SameStore {
         })
     }
 
-    /// Called after each copy.
+    /// Called after each copy, and when a segment of the cluster was found.
     pub async fn remember(&self, shard: &Shard) {
         if !self.is_remembered.get()
             && let Ok(location) = remote(shard).store.location().await
@@ -132,7 +132,7 @@ impl SameStore {
     }
 }
 
-/// Whether this broker has copied to the same location in an earlier run.
+/// Whether this broker has copied to the same location in an earlier run, or has found segments there.
 pub async fn was_used_before(shard: &Shard) -> remote::Result<bool> {
     let location = remote(shard).store.location().await?;
     let directories = shard.node.directories.clone();

@@ -113,13 +113,18 @@ fn newest(shard: &Shard, key: &TopicIdPartition, broker: BrokerId) -> Option<Arc
 }
 
 async fn look_for(shard: &Shard, broker: BrokerId, samples: &[Arc<Segment>]) -> Result<(), Error> {
-    // This needs no request, so a broker can free its disk while the store is down.
     if broker == shard.node.broker_id && was_used_before(shard).await? {
         return Ok(());
     }
     let found = find_any(&remote(shard).store, samples).await;
-    found.map_err(|error| match error.kind {
-        ErrorKind::Missing => Error::OtherWriter(broker, error),
-        _ => Error::Store(error),
-    })
+    match found {
+        Ok(()) => shard.service::<Tiered>().same_store.remember(shard).await,
+        Err(error) if error.kind == ErrorKind::Missing => {
+            return Err(Error::OtherWriter(broker, error));
+        }
+        // An outage must not keep a restarted broker from freeing its disk.
+        Err(_) if was_used_before(shard).await? => {}
+        Err(error) => return Err(error.into()),
+    }
+    Ok(())
 }

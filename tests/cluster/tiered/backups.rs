@@ -4,14 +4,19 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use chiplog_tests::cluster::Cluster;
 use chiplog_tests::node::{Node, Target};
-use chiplog_tests::tiered::{self, EARLIEST_LOCAL, Fault, LATEST, Log, METADATA_TOPIC, Store};
+use chiplog_tests::state::{SOON, reach};
+use chiplog_tests::tiered::{
+    self, EARLIEST_LOCAL, Fault, LATEST, LATEST_TIERED, Log, METADATA_TOPIC, Store,
+};
 use tempfile::TempDir;
 
 use crate::tools::check;
 
 const TIER: &str = "remote.storage.enable=true,local.retention.bytes=1,retention.ms=-1";
 const NOT_TIERED: &str = "its topic lacks remote.storage.enable=true";
+const DELETE: &str = "remote.log.delete.on.disable";
 const METADATA_LOG: &str = "__cluster_metadata-0";
 
 /// A copy of a directory.
@@ -63,15 +68,17 @@ fn assert_tiering_resumes(node: &Node, store: &Store, log: &mut Log) {
     assert!(store.keys_of("t", "").starts_with(&objects));
     let found = check(node, store, "--min-age-hours 0").succeeded();
     assert!(found.contains("losses: 0, orphans: 0"), "{found}");
+    assert!(!node.output().contains("They are not served"));
 }
 
-/// Returns a node with metadata from before `t` was tiered, whose retention would delete all records.
-fn with_older_metadata(store: &Store, mut node: Node) -> (Node, Log) {
-    node.create_topic_with(
-        "t",
-        1,
-        &[("segment.bytes", "1048576"), ("retention.ms", "1000")],
-    );
+/// Returns a node with metadata from before `t` was tiered, whose settings would delete all records.
+fn with_older_metadata(store: &Store, mut node: Node, before_start: impl Fn(&Path)) -> (Node, Log) {
+    let settings = [
+        ("segment.bytes", "1048576"),
+        ("retention.ms", "1000"),
+        (DELETE, "true"),
+    ];
+    node.create_topic_with("t", 1, &settings);
     node.stop();
     let backup = Backup::of(&node.log_directory().join(METADATA_LOG));
     node.start_again();
@@ -84,11 +91,9 @@ fn with_older_metadata(store: &Store, mut node: Node) -> (Node, Log) {
     }
     node.stop();
     backup.put_back();
-    fs::remove_file(
-        node.log_directory()
-            .join("recovery-point-offset-checkpoint"),
-    )
-    .unwrap();
+    let data = node.log_directory();
+    fs::remove_file(data.join("recovery-point-offset-checkpoint")).unwrap();
+    before_start(&data);
     node.start_again();
     store.wait_for_segments("t", 0..300);
     (node, log)
@@ -99,15 +104,25 @@ fn older_metadata_deletes_no_object() {
     let store = Store::directory();
     let node = tiered::node(&store);
     Log::create(&node, "earlier").tier(&node, 1);
-    let (mut node, mut log) = with_older_metadata(&store, node);
+    let (mut node, mut log) = with_older_metadata(&store, node, |_| {});
     restart(&mut node);
+    assert_tiering_resumes(&node, &store, &mut log);
+}
+
+#[test]
+fn older_metadata_deletes_no_object_of_kafka_or_an_earlier_release() {
+    let store = Store::directory();
+    let node = tiered::node(&store);
+    Log::create(&node, "earlier").tier(&node, 1);
+    let unmark = |data: &Path| fs::remove_file(data.join("t-0/chiplog.tiered")).unwrap();
+    let (node, mut log) = with_older_metadata(&store, node, unmark);
     assert_tiering_resumes(&node, &store, &mut log);
 }
 
 #[test]
 fn metadata_from_before_the_first_tiered_topic_gets_the_segments_of_the_store() {
     let store = Store::directory();
-    let (node, mut log) = with_older_metadata(&store, tiered::node(&store));
+    let (node, mut log) = with_older_metadata(&store, tiered::node(&store), |_| {});
     assert_tiering_resumes(&node, &store, &mut log);
 }
 
@@ -116,12 +131,9 @@ fn remote_records_that_older_metadata_lacks_are_deleted_on_request() {
     let store = Store::directory();
     let node = tiered::node(&store);
     Log::create(&node, "earlier").tier(&node, 1);
-    let (node, log) = with_older_metadata(&store, node);
-    tiered::alter(
-        &node,
-        "t",
-        "remote.log.delete.on.disable=true,retention.ms=-1",
-    );
+    let (node, log) = with_older_metadata(&store, node, |_| {});
+    tiered::alter(&node, "t", &format!("{DELETE}=false,retention.ms=-1"));
+    tiered::alter(&node, "t", &format!("{DELETE}=true"));
     store.wait_until_deleted("t");
     log.assert_starts_at(&node, 300);
 }
@@ -130,11 +142,16 @@ fn remote_records_that_older_metadata_lacks_are_deleted_on_request() {
 fn a_lost_metadata_log_deletes_no_object() {
     let store = Store::directory();
     let mut node = tiered::node(&store);
-    let mut log = Log::create(&node, "t");
+    node.create_topic_with("t", 2, tiered::TOPIC);
+    let (mut lost, mut log) = (Log::new("t", 0), Log::new("t", 1));
     log.tier(&node, 2);
+    lost.tier(&node, 2);
+    lost.batches.pop();
     node.stop();
     let (data, file) = (node.log_directory(), "meta.properties");
     fs::remove_dir_all(data.join(METADATA_LOG)).unwrap();
+    fs::remove_dir_all(data.join("t-0")).unwrap();
+    fs::create_dir(data.join("t-0")).unwrap();
     let text = fs::read_to_string(data.join(file)).unwrap();
     let text = text
         .replace("version=1", "version=0")
@@ -142,6 +159,7 @@ fn a_lost_metadata_log_deletes_no_object() {
     fs::write(data.join(file), text).unwrap();
     node.start_again();
     assert_tiering_resumes(&node, &store, &mut log);
+    lost.assert_complete(&node);
 }
 
 #[test]
@@ -171,6 +189,35 @@ fn a_restored_controller_deletes_no_object() {
     assert_tiering_resumes(&cluster[leader], &store, &mut log);
     tiered::reassign(&cluster, "t", &[3 - leader, leader]);
     log.assert_complete(&cluster[3 - leader]);
+}
+
+#[test]
+fn a_restored_controller_elects_the_longest_log() {
+    let store = Store::directory();
+    let mut cluster = tiered::cluster(&store, 3);
+    let mut log = Log::create_on(&cluster, "t", &[1, 2]);
+    cluster.quorum_mut()[101].stop();
+    let backup = Backup::of(&cluster.quorum()[101].log_directory());
+    cluster.quorum_mut()[101].start_again();
+    for leader in [2, 1, 2, 1] {
+        tiered::reassign(&cluster, "t", &[leader, 3 - leader]);
+        log.write(&cluster[leader], 1);
+    }
+    cluster[1].stop();
+    log.tier(&cluster[2], 1);
+    for id in [2, 3] {
+        cluster[id].stop();
+    }
+    for id in 1..=3 {
+        fs::remove_dir_all(cluster[id].log_directory().join(METADATA_LOG)).unwrap();
+    }
+    cluster.quorum_mut()[101].stop();
+    backup.put_back();
+    cluster.quorum_mut()[101].start_again();
+    for id in 1..=3 {
+        cluster[id].start_again();
+    }
+    log.assert_complete(&cluster[cluster.leader_in_sync("t")]);
 }
 
 #[test]
@@ -263,6 +310,25 @@ fn a_backup_keeps_its_records_that_the_store_no_longer_has() {
 }
 
 #[test]
+fn segments_that_were_deleted_after_a_backup_are_named() {
+    let store = Store::directory();
+    let mut node = tiered::node(&store);
+    let mut log = Log::create(&node, "t");
+    log.tier(&node, 2);
+    node.stop();
+    let backup = Backup::of(&node.log_directory());
+    node.start_again();
+    log.delete_records(&node, 100);
+    store.wait_for_segments("t", 100..200);
+    node.stop();
+    backup.put_back();
+    node.start_again();
+    node.wait_for_line(&["t-0", "delete the records before offset 100 again"]);
+    log.delete_records(&node, 100);
+    log.assert_starts_at(&node, 100);
+}
+
+#[test]
 fn a_backup_that_starts_during_an_outage_continues_at_the_next_start() {
     let store = Store::s3();
     let (mut node, earlier, log) = put_back_backup(&store);
@@ -291,6 +357,63 @@ fn records_that_were_written_to_a_backup_during_an_outage_stay() {
     log.tier(&node, 1);
     log.assert_complete(&node);
     assert!(objects.iter().all(|it| store.keys().contains(it)));
+}
+
+#[test]
+fn a_backup_from_before_tiering_continues_too() {
+    let store = Store::directory();
+    let mut node = tiered::node(&store);
+    node.create_topic_with("t", 1, &[("segment.bytes", "1048576")]);
+    let mut log = Log::new("t", 0);
+    log.write(&node, 2);
+    node.stop();
+    let backup = Backup::of(&node.log_directory());
+    node.start_again();
+    tiered::alter(&node, "t", TIER);
+    let end = log.tier(&node, 2);
+    log.batches.retain(|it| it.offset < end);
+    node.stop();
+    backup.put_back();
+    node.start_again();
+    assert_eq!(log.offset(&node, LATEST), end);
+    assert_tiering_resumes(&node, &store, &mut log);
+}
+
+#[test]
+fn new_records_that_are_only_in_the_store_are_not_given_up_for_earlier_ones() {
+    let store = Store::s3();
+    let (mut node, mut log, _) = put_back_backup(&store);
+    // Retention of the earlier run has passed the end of the backup.
+    crate::tools::remove_segment(&store, 100);
+    start_without_store(&mut node, &store);
+    log.write(&node, 1);
+    tiered::alter(&node, "t", "local.retention.ms=1");
+    log.wait_for_offset(&node, EARLIEST_LOCAL, log.end());
+    restart(&mut node);
+    assert_eq!(log.offset(&node, LATEST), log.end());
+    log.assert_complete(&node);
+}
+
+#[test]
+fn a_follower_that_starts_during_an_outage_frees_its_disk() {
+    let store = Store::s3();
+    let mut cluster = tiered::cluster(&store, 2);
+    let mut log = Log::create_on(&cluster, "t", &[1, 2]);
+    log.tier(&cluster[1], 1);
+    let wait_until_gone = |cluster: &Cluster, start: i64| {
+        let segment = cluster.log(2, "t-0").join(format!("{start:020}.log"));
+        reach("the follower deletes a segment", SOON, || {
+            (!segment.exists()).then_some(())
+        });
+    };
+    wait_until_gone(&cluster, 0);
+    tiered::alter(&cluster[1], "t", "local.retention.bytes=-2");
+    log.write_segments(&cluster[1], 1);
+    log.wait_for_offset(&cluster[1], LATEST_TIERED, 199);
+    store.proxy().fail_all(Fault::Unavailable);
+    restart(&mut cluster[2]);
+    tiered::alter(&cluster[1], "t", "local.retention.bytes=1");
+    wait_until_gone(&cluster, 100);
 }
 
 #[test]

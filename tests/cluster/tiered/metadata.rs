@@ -4,6 +4,7 @@ use chiplog_tests::node::Node;
 use chiplog_tests::tiered::{self, EARLIEST, Log, METADATA_TOPIC, OFFSET_OUT_OF_RANGE, Store};
 
 use crate::backups::start_without_store;
+use crate::tools::check;
 
 #[test]
 fn the_defaults_of_the_broker_do_not_shorten_it() {
@@ -50,6 +51,21 @@ fn its_deletion_deletes_no_object_and_resets_no_consumer() {
 }
 
 #[test]
+fn its_deletion_is_not_reported_as_a_loss_of_records() {
+    let store = Store::directory();
+    let node = tiered::node(&store);
+    let mut log = Log::create(&node, "t");
+    log.tier(&node, 1);
+    tiered::alter(&node, "t", "local.retention.bytes=-2");
+    log.write_segments(&node, 1);
+    log.wait_for_offset(&node, tiered::LATEST_TIERED, 199);
+    tiered::delete(&node, METADATA_TOPIC);
+    store.wait_until("t", "the local segment is copied again", |it| it.len() == 9);
+    log.assert_complete(&node);
+    assert!(!node.output().contains("They are not served"));
+}
+
+#[test]
 fn new_records_of_a_lost_log_are_not_taken_for_those_in_the_store() {
     let store = Store::s3();
     let mut node = tiered::node(&store);
@@ -62,6 +78,12 @@ fn new_records_of_a_lost_log_are_not_taken_for_those_in_the_store() {
     log.tier(&node, 3);
     log.assert_complete(&node);
     assert_eq!(store.starts("t", "log"), [0, 0, 100, 100, 200]);
+    let found = check(&node, &store, "");
+    assert!(
+        found.exit == 2 && found.output.contains("REPLACED t-0, offsets 0 to 199"),
+        "{found:?}"
+    );
+    check(&node, &store, "--give-up-replaced").succeeded();
 }
 
 #[test]

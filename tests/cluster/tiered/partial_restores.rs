@@ -179,8 +179,10 @@ fn records_that_older_metadata_does_not_serve_are_named() {
     }
     node.stop();
     backup.put_back();
-    // Kafka and earlier releases do not write it, so the log begins with its local records.
-    fs::remove_file(data.join("t-0/chiplog.tiered")).unwrap();
+    // As after a crash of Kafka or an earlier release, the log begins with its local records.
+    for file in ["t-0/chiplog.tiered", ".kafka_cleanshutdown"] {
+        fs::remove_file(data.join(file)).unwrap();
+    }
     fs::remove_file(data.join("recovery-point-offset-checkpoint")).unwrap();
     node.start_again();
     let checked = check(&node, &store, "--min-age-hours 0 --delete-orphans");

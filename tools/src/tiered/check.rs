@@ -30,7 +30,7 @@ pub struct Options {
     /// May be repeated.
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     abandoned_topic_id: Vec<Uuid>,
-    /// Count what is listed as REPLACED as orphans.
+    /// Do not report REPLACED segments as a loss. Those that the metadata lacks count as orphans.
     #[arg(long)]
     give_up_replaced: bool,
     /// Younger objects are never orphans.

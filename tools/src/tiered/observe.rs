@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -203,7 +204,7 @@ impl Observation {
         ))
     }
 
-    /// The unlisted segments that retention would keep, and whose offsets have other records in the log.
+    /// The segments that retention would keep, and whose offsets have other records in the log.
     pub fn replaced(&self, key: &Key) -> Vec<Arc<Segment>> {
         let (Some(index), Some(offsets)) = (self.after.get(key), self.remote_offsets.get(key))
         else {
@@ -220,10 +221,23 @@ impl Observation {
                 .any(|listed| listed.start <= last)
                 && index.find(it.last_epoch(), last).is_none()
         };
-        all.retain(|it| {
-            it.end > offsets.start
-                && self.states(key, it.id.uuid) == [None; 2]
-                && (!kept.contains(&it.id.uuid) || has_other_epoch(it))
+        // The later epochs begin within a branch that has lost an unclean election, or its only replica.
+        let mut starts = BTreeMap::new();
+        for start in index
+            .finished_after(offsets.start)
+            .flat_map(|it| &it.epochs)
+        {
+            let first = starts.entry(start.epoch).or_insert(start.offset);
+            *first = start.offset.min(*first);
+        }
+        let is_superseded = |it: &Segment| {
+            let mut later = starts.range((Excluded(it.last_epoch()), Unbounded));
+            later.any(|(_, start)| *start < it.end)
+        };
+        all.retain(|it| match self.states(key, it.id.uuid) {
+            _ if it.end <= offsets.start => false,
+            [None, None] => !kept.contains(&it.id.uuid) || has_other_epoch(it),
+            states => states == [Some(State::CopyFinished); 2] && is_superseded(it),
         });
         all
     }

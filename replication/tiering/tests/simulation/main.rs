@@ -3,7 +3,9 @@
 //! No replica may lose a record that no leader has expired, or read one of another history. No object may be deleted that
 //! retention keeps. Once the faults end, copying resumes and frees the disk.
 
-use std::collections::{BTreeMap, VecDeque};
+mod losses;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, TimestampMs, Uuid};
@@ -54,13 +56,6 @@ struct Object {
     records: Vec<Record>,
 }
 
-/// All disks at one time.
-struct Backup {
-    replicas: [Replica; 3],
-    leader: usize,
-    topic: Vec<Event>,
-}
-
 /// How often the rare events have happened.
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
@@ -68,6 +63,7 @@ struct Seen {
     partial_reads: usize,
     recorded_again: usize,
     continued: usize,
+    diverged: usize,
     full_disks: usize,
 }
 
@@ -81,15 +77,19 @@ struct Cluster {
     topic: Vec<Event>,
     /// Writes that have timed out, and still arrive.
     late: Vec<Event>,
-    /// Has seen all events, also those that the topic has lost.
+    /// Has seen all events.
     observer: Index,
     objects: BTreeMap<Uuid, Object>,
     is_store_down: bool,
     /// Whether this run puts backups back and loses metadata.
     has_losses: bool,
-    backup: Option<Backup>,
-    /// The highest log start that retention has allowed.
-    expired: usize,
+    backup: Option<losses::Backup>,
+    /// Whether the first replica is the only one.
+    is_standalone: bool,
+    /// False while the topic lacks its settings: its log then copies and expires nothing.
+    has_settings: bool,
+    /// The times of the records that a leader has given up as retention allows.
+    expired: BTreeSet<i64>,
     seen: Seen,
 }
 
@@ -147,8 +147,11 @@ impl Cluster {
             ms: rng.one_in(3).then_some(400),
             bytes: rng.one_in(3).then_some(30),
         };
+        let has_losses = rng.one_in(2);
         Cluster {
-            has_losses: rng.one_in(2),
+            has_losses,
+            is_standalone: has_losses && rng.one_in(2),
+            has_settings: true,
             rng,
             now: 0,
             epoch: 0,
@@ -165,15 +168,15 @@ impl Cluster {
             observer: Index::default(),
             is_store_down: false,
             backup: None,
-            expired: 0,
+            expired: BTreeSet::new(),
             seen,
         }
     }
 
     fn step(&mut self) {
         self.now += 1;
-        let at = self.rng.below(3_usize);
-        match self.rng.below(102) {
+        let at = self.rng.below(if self.is_standalone { 1 } else { 3_usize });
+        match self.rng.below(104) {
             0..12 => self.produce(),
             12..20 => self.replicas[at].roll(),
             20..26 => self.follow(at),
@@ -188,6 +191,7 @@ impl Cluster {
             97..99 => self.crash(at),
             99 => self.elect(at),
             100 => self.is_store_down = self.rng.one_in(4),
+            101..103 => self.expire_local(at),
             _ if self.has_losses => self.lose(at),
             _ => {}
         }
@@ -207,76 +211,6 @@ impl Cluster {
         self.topic.push(event);
     }
 
-    fn lose(&mut self, at: usize) {
-        match self.rng.below(6) {
-            0 => {
-                let length = self.rng.below(self.topic.len() + 1);
-                self.topic.truncate(length);
-                self.restart_all();
-                // They would be newer than the topic.
-                (self.backup, self.late) = (None, Vec::new());
-            }
-            1 => {
-                self.crash(at);
-                let replica = &mut self.replicas[at];
-                (
-                    replica.log_start,
-                    replica.checkpoint,
-                    replica.is_start_guessed,
-                ) = (0, 0, true);
-            }
-            2 => self.put_back(),
-            _ if self.backup.is_some() => {}
-            _ => {
-                // A backup is taken of stopped nodes.
-                self.restart_all();
-                self.late.clear();
-                let (replicas, leader, topic) =
-                    (self.replicas.clone(), self.leader, self.topic.clone());
-                self.backup = Some(Backup {
-                    replicas,
-                    leader,
-                    topic,
-                });
-            }
-        }
-    }
-
-    fn restart_all(&mut self) {
-        for at in 0..3 {
-            self.crash(at);
-            let replica = &mut self.replicas[at];
-            (replica.index, replica.read) = (Index::default(), 0);
-            replica.read_topic(&self.topic);
-        }
-    }
-
-    /// If the store is up and has more of the leader's log, that log continues after it, as on a standalone node.
-    fn put_back(&mut self) {
-        let Some(backup) = self.backup.take() else {
-            return;
-        };
-        (self.replicas, self.topic) = (backup.replicas, backup.topic);
-        self.replicas.iter_mut().for_each(|it| it.leads_in = None);
-        self.restart_all();
-        self.late.clear();
-        self.elect(backup.leader);
-        let leader = &mut self.replicas[backup.leader];
-        let objects = self.objects.values().filter(|_| !self.is_store_down);
-        let last = objects.max_by_key(|it| (it.segment.last_epoch(), it.segment.end));
-        if let Some(last) = last.filter(|it| it.records.len() > leader.records.len())
-            && last.records.starts_with(&leader.records)
-            && self
-                .lacking(&last.records)
-                .all(|it| self.is_expired(&last.records, it))
-        {
-            let leader = &mut self.replicas[backup.leader];
-            (leader.records, leader.bases) = (last.records.clone(), vec![last.records.len()]);
-            leader.is_start_guessed = true;
-            self.seen.continued += 1;
-        }
-    }
-
     /// The offsets of a log that no object has.
     fn lacking(&self, log: &[Record]) -> impl Iterator<Item = usize> {
         let has =
@@ -285,7 +219,8 @@ impl Cluster {
     }
 
     fn is_expired(&self, log: &[Record], at: usize) -> bool {
-        at < self.expired || (self.retention.ms).is_some_and(|ms| self.now - log[at].time > ms)
+        self.expired.contains(&log[at].time)
+            || (self.retention.ms).is_some_and(|ms| self.now - log[at].time > ms)
     }
 
     /// Returns whether the leader may upload and delete.
@@ -329,7 +264,6 @@ impl Cluster {
                     self.is_expired(log, lost),
                     "the inferred start {start} is too high"
                 );
-                self.expired = self.expired.max(lost + 1);
             }
         }
         true
@@ -338,6 +272,13 @@ impl Cluster {
     /// The election is unclean if the replica is behind. The former leader goes on until it follows.
     fn elect(&mut self, at: usize) {
         self.epoch += 1;
+        if self.is_standalone {
+            self.crash(at);
+            match self.is_store_down {
+                true => self.epoch += 1000 + self.rng.below(10_000),
+                false => self.continue_after_store(),
+            }
+        }
         (self.leader, self.replicas[at].leads_in) = (at, Some(self.epoch));
         self.replicas[at].is_compared = false;
     }
@@ -381,7 +322,7 @@ impl Cluster {
     }
 
     fn begin_copy(&mut self, at: usize) {
-        if self.replicas[at].leads_in.is_none() || !self.compare(at) {
+        if self.replicas[at].leads_in.is_none() || !self.compare(at) || !self.has_settings {
             return;
         }
         let replica = &mut self.replicas[at];
@@ -437,23 +378,30 @@ impl Cluster {
             untiered_bytes: (end - replica.tiered_end()) as u64,
             is_compared: replica.is_compared,
         };
-        let expiry = Expiry::decide(&replica.index, &log, self.retention, TimestampMs(self.now));
-        let start = expiry.log_start.0 as usize;
-        if start > self.expired {
-            let by_time = self
-                .retention
-                .ms
-                .is_some_and(|ms| self.now - replica.records[start - 1].time > ms);
-            let by_size = self
-                .retention
-                .bytes
-                .is_some_and(|bytes| (end - start) as u64 >= bytes);
-            assert!(by_time || by_size, "the log start {start} is too high");
-            self.expired = start;
-        }
-        replica.log_start = start;
-        if !self.compare(at) {
+        let retention = if self.has_settings {
+            self.retention
+        } else {
+            Retention::default()
+        };
+        let expiry = Expiry::decide(&replica.index, &log, retention, TimestampMs(self.now));
+        self.raise_start(at, expiry.log_start.0 as usize);
+        if !log.is_compared {
+            self.compare(at);
             return;
+        }
+        // The log start also passes the records of other histories.
+        let own = &self.replicas[at].records;
+        for segment in expiry
+            .segments
+            .iter()
+            .filter(|it| it.end <= expiry.log_start)
+        {
+            let records = self
+                .objects
+                .get(&segment.id.uuid)
+                .map_or(&[][..], |it| &it.records);
+            let others = records.iter().zip(own).filter(|it| it.0 != it.1);
+            self.expired.extend(others.map(|it| it.0.time));
         }
         let steps = &mut self.replicas[at].tasks[1];
         steps.extend(
@@ -468,6 +416,44 @@ impl Cluster {
                 .iter()
                 .flat_map(|it| [Step::Delete(it.id.uuid), write(it, State::DeleteFinished)]),
         );
+    }
+
+    /// The engine's retention for the whole log, which needs no copy and no store.
+    fn expire_local(&mut self, at: usize) {
+        let replica = &self.replicas[at];
+        let Some(&end) = replica
+            .bases
+            .get(1)
+            .filter(|_| self.has_settings && replica.leads_in.is_some())
+        else {
+            return;
+        };
+        let is_first = replica.log_start >= replica.bases[0] && !replica.is_start_guessed;
+        let age = self.now - replica.records[end - 1].time;
+        let rest = (replica.records.len() - end) as u64;
+        let Retention { ms, bytes } = self.retention;
+        if (is_first && ms.is_some_and(|it| age > it)) || bytes.is_some_and(|it| rest >= it) {
+            self.raise_start(at, end);
+            let replica = &mut self.replicas[at];
+            replica.checkpoint = replica.log_start;
+            replica.bases.remove(0);
+        }
+    }
+
+    fn raise_start(&mut self, at: usize, start: usize) {
+        let Replica {
+            records, log_start, ..
+        } = &self.replicas[at];
+        let is_excess =
+            (self.retention.bytes).is_some_and(|it| (records.len() - start) as u64 >= it);
+        for passed in *log_start..start {
+            assert!(
+                is_excess || self.is_expired(records, passed),
+                "the log start {start} is too high"
+            );
+            self.expired.insert(records[passed].time);
+        }
+        self.replicas[at].log_start = start.max(*log_start);
     }
 
     fn advance(&mut self, at: usize, task: usize) {
@@ -521,7 +507,12 @@ impl Cluster {
 
     fn check(&mut self) {
         for at in 0..3 {
-            let mut missing = self.missing(at, &self.observer.clone());
+            let index = if self.has_losses {
+                &self.replicas[at].index
+            } else {
+                &self.observer
+            };
+            let mut missing = self.missing(at, &index.clone());
             if self.has_losses {
                 // The next leader records what only the store has.
                 let replica = &self.replicas[at];
@@ -539,7 +530,7 @@ impl Cluster {
     /// Without faults the leader copies all that is closed, has no gap, and takes records again.
     fn settle(&mut self) {
         let at = self.leader;
-        self.is_store_down = false;
+        (self.is_store_down, self.has_settings) = (false, true);
         self.replicas[at].roll();
         self.replicas[at].read_topic(&self.topic);
         loop {
@@ -608,6 +599,7 @@ fn random_schedules_lose_no_record() {
         seen.partial_reads,
         seen.recorded_again,
         seen.continued,
+        seen.diverged,
         seen.full_disks,
     ];
     assert!(
