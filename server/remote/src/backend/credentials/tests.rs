@@ -57,18 +57,18 @@ fn the_instance_is_chosen_only_by_a_setting() {
 }
 
 #[test]
-fn the_default_chain_has_the_order_of_the_sdk() {
+fn the_default_chain_takes_the_first_source_that_exists() {
     let home = home(
         "",
         "[default]\naws_access_key_id=a\naws_secret_access_key=b",
     );
     let mut variables = Vec::new();
     for (added, chosen) in [
-        (&[ECS][..], "the container's endpoint"),
         (
-            &[("HOME", home.path().to_str().unwrap())],
+            &[("HOME", home.path().to_str().unwrap())][..],
             "the profile default",
         ),
+        (&[ECS], "the container's endpoint"),
         (&WEB_IDENTITY, "STS"),
         (&KEY_VARIABLES.map(|it| (it, "dummy")), "AWS_ACCESS_KEY_ID"),
     ] {
@@ -121,19 +121,6 @@ fn a_profile_is_joined_from_both_files() {
     assert!(named("web").unwrap().name().ends_with("for the role r"));
     assert!(named("q").unwrap_err().contains("must both be set"));
     assert!(named("none").unwrap_err().contains("does not exist"));
-}
-
-#[test]
-fn a_container_keeps_its_role_beside_a_profile() {
-    let home = home(
-        "[default]\naws_access_key_id = id\naws_secret_access_key = secret",
-        "",
-    );
-    let home = ("HOME", home.path().to_str().unwrap());
-    let alone = choose(Credentials::Environment, &[home]);
-    assert!(matches!(alone, Ok(Source::File(_))), "{alone:?}");
-    let in_container = choose(Credentials::Environment, &[home, ECS]);
-    assert!(matches!(in_container, Ok(Source::Container(_))));
 }
 
 #[test]
