@@ -10,8 +10,8 @@
 //! Invariants: requests are started in the order in which they arrive, none before the login, and none once the
 //! node stops (`drain`).
 
-mod authentication;
-mod client_software;
+pub(crate) mod authentication;
+pub(crate) mod client_software;
 mod console_address;
 pub(crate) mod dispatch;
 mod drain;
@@ -38,7 +38,7 @@ use crate::connection::dispatch::RequestAdmissionGuards;
 use crate::connection::response_queue::ResponseQueue;
 use crate::connection::secure::ConnectionReaderSaslState;
 use crate::connection::shard_affinity::ShardAffinity;
-use crate::handle::RequestOrdering;
+use crate::handlers::{self, RequestOrdering};
 use crate::logging::rate_limit::LineLimit;
 use crate::logging::repeated;
 use crate::metrics::connections::{ClientSoftware, OpenConnectionCountGuard};
@@ -224,7 +224,7 @@ impl ClientConnection {
 
     fn close_share_sessions(&self, shard: &Rc<Shard>) {
         if let Some(id) = self.share_id.get() {
-            crate::share::close_sessions(shard, |_, connection| connection == Some(id));
+            handlers::of(shard).close_share_sessions(shard, id);
         }
     }
 
@@ -348,11 +348,12 @@ impl ClientConnection {
     /// Starts a request. A large one waits for its permit and is served alone, since it is served
     /// in several steps. Others wait for earlier requests as their [`RequestOrdering`] requires.
     async fn begin(self: &Rc<Self>, shard: &Rc<Shard>, frame: Bytes, times: QueuedRequestTimes) {
-        let weight = dispatch::weight_bytes(&frame);
+        let handlers = handlers::of(shard);
+        let weight = dispatch::weight_bytes(handlers, &frame);
         if weight < LARGE_REQUEST_BYTES {
             let mut admitted = RequestAdmissionGuards::default();
             let mut next_may_begin = None;
-            let order = dispatch::order_of(&frame);
+            let order = dispatch::order_of(handlers, &frame);
             match order {
                 RequestOrdering::Free
                 | RequestOrdering::Appends

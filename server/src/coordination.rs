@@ -21,7 +21,7 @@ mod remote_verification;
 mod send_markers;
 pub(crate) mod share_state;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod topic_expressions;
 pub(crate) mod transactional_append;
 pub mod transactions;
@@ -31,7 +31,6 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use broker_connections::CoordinatorToBrokerConnections;
 use coordinator::group::GroupType;
 use coordinator::share::store::Store;
 use coordinator::state_machine::{CoordinatorAppend, CoordinatorStateMachine};
@@ -48,6 +47,7 @@ use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
+use crate::shard::services::PerShardService;
 use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The state machine's response, or the error that kept the request from reaching it.
@@ -135,11 +135,12 @@ pub struct ShardCoordinators {
     transactions: CoordinatorDriversByPartition<Transactions>,
     shares: CoordinatorDriversByPartition<Store>,
     share_requests: share_state::Queues,
-    pub peers: CoordinatorToBrokerConnections,
     verifications: remote_verification::RemoteVerifications,
     /// The rebalances so far, by the type of their group.
     pub rebalances: [Cell<u64>; GroupType::ALL.len()],
 }
+
+impl PerShardService for ShardCoordinators {}
 
 impl ShardCoordinators {
     pub fn of(shard: &Shard) -> &ShardCoordinators {

@@ -19,6 +19,7 @@ mod partition_walker;
 pub(crate) mod records;
 mod request_fields;
 mod security;
+mod server_handlers;
 mod share;
 pub mod topics;
 mod transactions;
@@ -26,12 +27,4 @@ mod transactions;
 #[cfg(test)]
 mod tests;
 
-pub use apis::{ApiDispatchTableEntry, RequestMemoryEstimationMethod, RequestOrdering, api};
-pub use cluster::api_versions::{
-    names_valid_software, response as api_versions_response,
-    unsupported as api_versions_unsupported,
-};
-pub use controller::{
-    NOT_CAUGHT_UP, check_acls_are_loaded, forms_quorum, own_api as controller_api,
-};
-pub use enabled_apis::{is_enabled, version_max};
+pub use server_handlers::ServerHandlers;

@@ -18,6 +18,7 @@ mod delegation_tokens;
 mod directories;
 mod entropy;
 mod handle;
+mod handlers;
 mod inter_broker;
 mod kraft;
 mod listeners;
@@ -37,6 +38,7 @@ mod share;
 mod start;
 mod stop;
 mod tiered;
+mod transaction;
 mod transport;
 mod zk;
 

@@ -30,6 +30,7 @@ use crate::node::SharedNodeState;
 use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
+use crate::shard::services::PerShardService;
 
 /// The moves of one shard.
 #[derive(Default)]
@@ -40,6 +41,8 @@ pub struct LogDirMoves {
     /// Started with the first move.
     helpers: OnceCell<LowPriorityThreadPool>,
 }
+
+impl PerShardService for LogDirMoves {}
 
 /// A move of one partition to another directory.
 pub struct LogDirMove {

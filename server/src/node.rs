@@ -15,6 +15,7 @@ pub(crate) mod memory_budget;
 pub(crate) mod metadata_mode;
 pub(crate) mod move_slots;
 pub(crate) mod moved_producers;
+pub(crate) mod partition_key;
 pub(crate) mod partition_owners;
 pub(crate) mod published_metadata;
 pub(crate) mod rejected_first_batches;

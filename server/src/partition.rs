@@ -46,23 +46,22 @@ mod write_appends;
 mod write_failures;
 
 use std::cell::{Cell, Ref, RefCell};
-use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use config::topic_log::{DownConversionSettings, TopicSettings};
-use controller::image::{MetadataImage, PartitionImage};
-use controller::replica_directories::AssignedDirectory;
+use controller::image::PartitionImage;
 use engine::TopicPartition;
 use engine::append::RecordError;
 use engine::log::Log;
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, Uuid};
+use protocol::ids::{BrokerEpoch, BrokerId, Offset, TimestampMs};
 use replication::ReplicaRole;
 use ring::event::LocalNotify;
 
 use crate::metrics::topics::TopicCounters;
+pub use crate::node::partition_key::TopicIdPartition;
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::unflushed_writes::LogWritesAwaitingFlush;
 use admit_acks_all::LastAppendRejection;
@@ -77,52 +76,6 @@ use task_states::{LogCleanupTaskState, LogFlushTaskState, LogWriteTaskState};
 use throttled_replicas::ReplicaThrottleFlags;
 use waiting_fetches::WaitingFetches;
 use write_failures::LogWriteFailurePeriod;
-
-/// Identifies a partition on all shards. A topic that is deleted and created again gets a new id.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TopicIdPartition {
-    pub topic_id: Uuid,
-    pub partition: PartitionIndex,
-}
-
-impl TopicIdPartition {
-    pub fn new(topic_id: Uuid, partition: PartitionIndex) -> TopicIdPartition {
-        TopicIdPartition {
-            topic_id,
-            partition,
-        }
-    }
-
-    /// The partition in an image, if that has it.
-    pub fn state_in(self, image: &MetadataImage) -> Option<&PartitionImage> {
-        image.topic_by_id(self.topic_id)?.partition(self.partition)
-    }
-
-    /// The entry for the metadata which says that this node's replica is in `directory`.
-    pub fn assigned_to(self, directory: Uuid) -> AssignedDirectory {
-        let (topic, index) = (self.topic_id, self.partition);
-        AssignedDirectory {
-            partition: controller::partition_change::TopicIdPartition { topic, index },
-            directory,
-        }
-    }
-    /// A number that all partitions of a topic share.
-    pub fn topic_number(&self) -> u64 {
-        let [high, low] = [0, 8].map(|at| {
-            let half = self.topic_id.0[at..at + 8].try_into();
-            u64::from_be_bytes(half.expect("eight bytes"))
-        });
-        high ^ low.rotate_left(32)
-    }
-}
-
-/// Hashed as one integer, for `node/integer_hash_map`: topic ids are random.
-impl Hash for TopicIdPartition {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        let partition = self.partition.0 as u64;
-        state.write_u64(self.topic_number().wrapping_add(partition));
-    }
-}
 
 /// The acknowledgements that a producer requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,6 +5,7 @@
 //!
 //! Invariant: a partition is on the shard that owns it (`partition_ownership`), and on no other.
 
+pub(crate) mod coordinator_partition;
 pub(crate) mod memory_admission;
 pub(crate) mod messaging;
 pub(crate) mod partition_lifecycle;
@@ -41,7 +42,7 @@ use crate::quota::shard_quotas::ShardQuotas;
 use crate::shard::memory_admission::{ExceedMemoryLimitPermit, LargeRequestMemoryQueue};
 use crate::shard::messaging::ShardOutbox;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
-use crate::shard::services::{PerShardService, PerShardServiceRegistry};
+use crate::shard::services::{OptionalService, PerShardService, PerShardServiceRegistry};
 use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// The number of a shard, from 0.
@@ -154,10 +155,7 @@ impl Shard {
 
     /// A service that only [`METADATA_SHARD`] has. Panics on other shards, and if the service belongs to
     /// another [`MetadataMode`].
-    pub fn metadata_service<T>(&self) -> &T
-    where
-        Option<T>: PerShardService,
-    {
+    pub fn metadata_service<T: OptionalService>(&self) -> &T {
         let service = self.service::<Option<T>>().as_ref();
         service.unwrap_or_else(|| panic!("shard {} has no {}", self.id.0, type_name::<T>()))
     }

@@ -23,6 +23,7 @@ use crate::node::share_sessions::{ConnectionId, Session};
 use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
+use crate::shard::services::PerShardService;
 
 /// The settings of a share group. Each request brings the current ones.
 #[derive(Clone, Copy)]
@@ -60,6 +61,8 @@ type OfGroup = TrustedKeyMap<TopicIdPartition, Rc<SharePartition>>;
 /// The share partitions of one shard. Each exists from its first fetch until no session uses it and its changes are stored.
 #[derive(Default)]
 pub struct SharePartitions(RefCell<HashMap<Arc<str>, OfGroup>>);
+
+impl PerShardService for SharePartitions {}
 
 impl SharePartitions {
     /// A group's share partition, if it has one. Fails unless the shard leads the partition.

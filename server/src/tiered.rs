@@ -30,15 +30,14 @@ use protocol::ids::{BrokerId, Offset};
 use ring::event::LocalNotify;
 use tiering::{Index, Segment};
 
-use crate::coordination::broker_connections::{
-    CoordinatorToBrokerConnections, CoordinatorToBrokerRequestError,
-};
+use crate::coordination::broker_connections::{PeerError, Peers};
 use crate::inter_broker::broker_connection::BrokerConnectionError;
 use crate::logging::rate_limit::LineLimit;
 use crate::logging::repeated;
 use crate::node::remote_logs::{Failure, RemoteLogs, Status};
 use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
+use crate::shard::services::PerShardService;
 use crate::shard::task_lock::ShardLocalAsyncMutex;
 use crate::shard::{METADATA_SHARD, Shard};
 use queue::Queue;
@@ -52,12 +51,14 @@ pub struct Tiered {
     /// The segments that this shard has begun to copy, and has not tried to record as finished.
     unfinished: RefCell<HashMap<TopicIdPartition, Arc<Segment>>>,
     /// To the leaders of the metadata topic.
-    connections: CoordinatorToBrokerConnections,
+    connections: Peers,
     same_store: same_store::SameStore,
     comparisons: compare::Comparisons,
     writers: writers::Writers,
     topic_deleted: LocalNotify,
 }
+
+impl PerShardService for Tiered {}
 
 /// Why a step has failed. It is repeated in the next round.
 #[derive(Debug, thiserror::Error)]
@@ -83,7 +84,7 @@ pub enum Error {
     #[error("__remote_log_metadata: {}{}", .0.name(), remedy(*.0))]
     Metadata(ErrorCode),
     #[error("the leader of __remote_log_metadata does not respond: {0}")]
-    Leader(#[from] CoordinatorToBrokerRequestError),
+    Leader(#[from] PeerError),
     #[error("cannot read __remote_log_metadata at offset {0}: {1}")]
     Record(Offset, String),
 }

@@ -44,6 +44,7 @@ use zookeeper::ZooKeeperClient;
 pub use zookeeper::statistics::ZkClientStatistics;
 
 use crate::shard::Shard;
+use crate::shard::services::OptionalService;
 
 /// The pause of a background task after an error.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
@@ -57,6 +58,8 @@ pub struct ZkModeBrokerComponents {
     /// `None` if the broker takes no part in the controller's election.
     controller: Option<controller::ControllerThreadHandle>,
 }
+
+impl OptionalService for ZkModeBrokerComponents {}
 
 impl ZkModeBrokerComponents {
     /// `None` on other shards and on a standalone node.

@@ -3,6 +3,7 @@
 //!
 //! Invariant: a check is remembered only with the ACLs that allowed it.
 
+use crate::shard::services::PerShardService;
 use std::cell::RefCell;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -17,6 +18,8 @@ const NAMES_BYTES_MAX: usize = 512;
 /// The ACLs that a shard has used last.
 #[derive(Default)]
 pub struct ShardAclCache(RefCell<Option<Rc<AclSnapshotWithDecisionCache>>>);
+
+impl PerShardService for ShardAclCache {}
 
 /// One version of the ACLs, and checks that it allows.
 pub(super) struct AclSnapshotWithDecisionCache {

@@ -4,7 +4,7 @@
 //! failure and logs it. Invariant: after a failure no frame of the connection is read.
 
 mod credentials;
-mod stale_login;
+pub(crate) mod stale_login;
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -21,7 +21,7 @@ use security::sasl::{
 use self::stale_login::StaleLogin;
 use crate::clock;
 use crate::connection::ClientConnection;
-use crate::handle;
+use crate::handlers;
 use crate::logging::rate_limit::LineLimit;
 use crate::logging::text::Quoted;
 use crate::metrics::connections::ListenerCounters;
@@ -170,6 +170,6 @@ impl SaslClockAndApiVersionsSource for ShardSaslContext<'_> {
         request: &ApiVersionsRequest<'_>,
         version: i16,
     ) -> ApiVersionsResponse<'static> {
-        handle::api_versions_response(self.0, request, version)
+        handlers::of(self.0).api_versions(self.0, request, version)
     }
 }

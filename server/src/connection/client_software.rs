@@ -7,7 +7,6 @@ use protocol::messages::header::RequestHeader;
 use protocol::wire::WireDecoder;
 
 use crate::connection::ClientConnection;
-use crate::handle;
 
 /// No client needs more to name itself. Larger requests are left to their handler, which limits their cost.
 const FRAME_BYTES_MAX: usize = 4096;
@@ -19,7 +18,7 @@ impl ClientConnection {
         if frame.starts_with(&ApiKey::ApiVersions.code().to_be_bytes())
             && frame.len() <= FRAME_BYTES_MAX
             && let Some(request) = api_versions_request(frame)
-            && handle::names_valid_software(&request)
+            && names_valid_software(&request)
             && let Some(counted) = self.counted.borrow_mut().as_mut()
         {
             counted.set_software(
@@ -40,4 +39,21 @@ fn api_versions_request(frame: &[u8]) -> Option<ApiVersionsRequest<'_>> {
     let mut decoder = WireDecoder::new(frame);
     RequestHeader::decode(&mut decoder, spec.request_header_version(version)).ok()?;
     ApiVersionsRequest::decode(&mut decoder, version).ok()
+}
+
+/// Whether the request has a valid name and version of the client's software.
+pub fn names_valid_software(body: &ApiVersionsRequest<'_>) -> bool {
+    is_software_text(&body.client_software_name) && is_software_text(&body.client_software_version)
+}
+
+/// Whether the text has only letters, digits, dashes and dots, and begins and ends with a letter or
+/// digit (KIP-511).
+fn is_software_text(text: &str) -> bool {
+    let alphanumeric = |byte: &u8| byte.is_ascii_alphanumeric();
+    let bytes = text.as_bytes();
+    bytes.first().is_some_and(alphanumeric)
+        && bytes.last().is_some_and(alphanumeric)
+        && bytes
+            .iter()
+            .all(|byte| alphanumeric(byte) || matches!(byte, b'-' | b'.'))
 }

@@ -13,7 +13,7 @@ use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use ring::event::{FirstFinishedFutureOutput, first_of};
 
 use crate::connection::ClientConnection;
-use crate::coordination::ShardCoordinators;
+use crate::coordination::broker_connections::Peers;
 use crate::logging::rate_limit::LineLimit;
 use crate::node::console_tickets::{PRESENT, REDEEM, node_and_address};
 use crate::request::{ApiRequest, RequestOutcome};
@@ -80,7 +80,7 @@ async fn redeem_at(shard: &Shard, node: BrokerId, ticket: &str) -> Result<(), St
         client_software_version: ticket.into(),
     };
     let encode = |encoder: &mut _, version| request.encode(encoder, version);
-    let peers = &ShardCoordinators::of(shard).peers;
+    let peers = shard.service::<Peers>();
     let sent = peers.try_send_request(shard, node, (ApiKey::ApiVersions, 3..=3), encode);
     let FirstFinishedFutureOutput::A(received) =
         first_of(sent, ring::timer::sleep(REDEEM_TIMEOUT)).await

@@ -17,7 +17,9 @@ use ring::event::{OneshotSender, first_of};
 
 use crate::connection::response_queue::ResponseSlot;
 use crate::connection::{ClientConnection, console_address};
-use crate::handle::{self, ApiDispatchTableEntry, RequestMemoryEstimationMethod, RequestOrdering};
+use crate::handlers::{
+    self, ApiDispatchTableEntry, Handlers, RequestMemoryEstimationMethod, RequestOrdering,
+};
 use crate::logging::text::Quoted;
 use crate::metrics::requests::{
     HandlerMetricLabelAndRemoteTime, QueuedRequestTimes, RunningRequestTimes,
@@ -37,11 +39,11 @@ const BYTES_PER_BYTE_DECODED: usize = 240;
 
 /// Estimates the memory that a request needs in addition to its frame, from its number of elements.
 /// Returns 0 if that is little or the frame is invalid.
-pub fn weight_bytes(frame: &Bytes) -> usize {
+pub fn weight_bytes(handlers: &dyn Handlers, frame: &Bytes) -> usize {
     if frame.len() < WEIGHED_BYTES_MIN {
         return 0;
     }
-    let Ok((key, version, api)) = api_of(frame) else {
+    let Some((key, version, api)) = api_of(handlers, frame) else {
         return 0;
     };
     let mut decoder = WireDecoder::new(frame);
@@ -62,13 +64,13 @@ pub fn weight_bytes(frame: &Bytes) -> usize {
 }
 
 /// Returns the order in which the request of a frame is served relative to others.
-pub fn order_of(frame: &Bytes) -> RequestOrdering {
-    match api_of(frame) {
-        Ok((ApiKey::Produce, version, _)) if is_transactional_produce(frame, version) => {
+pub fn order_of(handlers: &dyn Handlers, frame: &Bytes) -> RequestOrdering {
+    match api_of(handlers, frame) {
+        Some((ApiKey::Produce, version, _)) if is_transactional_produce(frame, version) => {
             RequestOrdering::AppendsAndHoldsNext
         }
-        Ok((_, _, api)) => api.order,
-        Err(_) => RequestOrdering::Free,
+        Some((_, _, api)) => api.order,
+        None => RequestOrdering::Free,
     }
 }
 
@@ -156,27 +158,20 @@ async fn run(
     slot.complete(outcome, times);
 }
 
-/// Returns the API and version of a frame, and the table row of the API.
-fn api_of(frame: &Bytes) -> Result<(ApiKey, i16, ApiDispatchTableEntry), String> {
+/// Returns the API and version of a frame, and the table row of the API. `None` if the request is invalid.
+fn api_of(handlers: &dyn Handlers, frame: &Bytes) -> Option<(ApiKey, i16, ApiDispatchTableEntry)> {
+    let (key, version) = key_and_version(frame).ok()?;
+    let is_known = key.spec().has_version(version) || key == ApiKey::ApiVersions;
+    Some((key, version, handlers.api(key).filter(|_| is_known)?))
+}
+
+fn key_and_version(frame: &Bytes) -> Result<(ApiKey, i16), String> {
     let &[key_high, key_low, version_high, version_low] = frame
         .first_chunk()
         .ok_or_else(|| format!("a request of {} bytes has no header", frame.len()))?;
     let code = i16::from_be_bytes([key_high, key_low]);
-    let version = i16::from_be_bytes([version_high, version_low]);
     let key = ApiKey::from_code(code).ok_or_else(|| format!("unknown API key {code}"))?;
-    let api = handle::api(key).or_else(|| handle::controller_api(key));
-    let mut api = api.ok_or_else(|| disabled(key))?;
-    if !key.spec().has_version(version) {
-        if key != ApiKey::ApiVersions {
-            return Err(format!("{key:?} version {version} is not supported"));
-        }
-        api.handler = |_, request| Box::pin(async { handle::api_versions_unsupported(request) });
-    }
-    Ok((key, version, api))
-}
-
-fn disabled(key: ApiKey) -> String {
-    format!("API key {} ({key:?}) is not enabled", key.code())
+    Ok((key, i16::from_be_bytes([version_high, version_low])))
 }
 
 fn parse(
@@ -185,24 +180,9 @@ fn parse(
     admitted: RequestAdmissionGuards,
     connection: &ClientConnection,
 ) -> Result<(ApiRequest, ApiDispatchTableEntry), String> {
-    let (key, version, api) = api_of(&frame)?;
-    if !handle::is_enabled(key, &shard.node) {
-        return Err(match shard.node.is_kraft_controller() {
-            true => format!(
-                "{key:?} arrived on a controller listener, which serves no clients. Give the client the address of a \
-                 broker's listener; tools reach a controller with --bootstrap-controller"
-            ),
-            false => disabled(key),
-        });
-    }
-    if key != ApiKey::ApiVersions && version > handle::version_max(key, &shard.node) {
-        return Err(format!("{key:?} version {version} is not supported"));
-    }
-    let of_controller = shard
-        .node
-        .is_kraft_controller()
-        .then(|| handle::controller_api(key));
-    let api = of_controller.flatten().unwrap_or(api);
+    let (key, version) = key_and_version(&frame)?;
+    let handlers = handlers::of(shard);
+    let api = handlers.enabled_api(&shard.node, key, version)?;
     let mut decoder = WireDecoder::new(&frame);
     let header = RequestHeader::decode(&mut decoder, key.spec().request_header_version(version))
         .map_err(|error| format!("the header of {key:?} cannot be decoded: {error}"))?;
@@ -221,7 +201,7 @@ fn parse(
     }
     let principal = connection.principal();
     if shard.node.is_kraft_controller() {
-        handle::check_acls_are_loaded(shard, key, &principal)?;
+        handlers.check_acls_are_loaded(shard, key, &principal)?;
     }
     let begun = RequestAttributesForQuotas {
         user: principal.name(),

@@ -11,6 +11,7 @@ use crate::connection::pending_logins::PendingLogins;
 use crate::connection::{ClientConnection, MovedConnection};
 use crate::node::connection_limits::ConnectionPermit;
 use crate::shard::Shard;
+use crate::shard::services::PerShardService;
 use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// How often connections are checked.
@@ -50,6 +51,8 @@ pub struct ConnectionRegistry {
     surplus_checks: Cell<usize>,
     pub(super) logins: PendingLogins,
 }
+
+impl PerShardService for ConnectionRegistry {}
 
 impl ConnectionRegistry {
     pub fn of(shard: &Shard) -> &ConnectionRegistry {

@@ -1,4 +1,4 @@
-//! Requests of this shard's coordinators to other brokers of the cluster.
+//! Single requests of a shard to other brokers of the cluster, such as those of its coordinators.
 //!
 //! Brokers process the requests of a connection one after the other, and markers wait for replicas.
 //! So there is a connection for each API of each broker. The first request opens it, and the next
@@ -18,10 +18,11 @@ use crate::inter_broker::broker_connection::{
 };
 use crate::inter_broker::endpoint::endpoint_of;
 use crate::shard::Shard;
+use crate::shard::services::PerShardService;
 
 /// Why a request to another broker got no response.
 #[derive(Debug, thiserror::Error)]
-pub enum CoordinatorToBrokerRequestError {
+pub enum PeerError {
     /// The broker has left the cluster, or has no listener for brokers.
     #[error("its address is unknown")]
     Unknown,
@@ -32,15 +33,17 @@ pub enum CoordinatorToBrokerRequestError {
     Unsupported(ApiKey, i16),
 }
 
-/// The connections of one shard's coordinators, by broker and API.
+/// The connections of one shard, by broker and API.
 #[derive(Default)]
-pub struct CoordinatorToBrokerConnections {
+pub struct Peers {
     connected: RefCell<HashMap<(BrokerId, ApiKey), Rc<BrokerConnectionWithApiVersions>>>,
     /// Brokers whose last request failed.
     failing: RefCell<HashSet<BrokerId>>,
 }
 
-impl CoordinatorToBrokerConnections {
+impl PerShardService for Peers {}
+
+impl Peers {
     /// Sends a request in the newest of `versions` that the broker has, and waits for the response up to
     /// `request.timeout.ms`. The first failure of a broker is logged.
     pub async fn send_request(
@@ -49,12 +52,12 @@ impl CoordinatorToBrokerConnections {
         broker: BrokerId,
         (api, versions): (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<UndecodedInterBrokerResponse, CoordinatorToBrokerRequestError> {
+    ) -> Result<UndecodedInterBrokerResponse, PeerError> {
         let response = self
             .try_send_request(shard, broker, (api, versions), encode)
             .await;
         match &response {
-            Ok(_) | Err(CoordinatorToBrokerRequestError::Unsupported(..)) => {
+            Ok(_) | Err(PeerError::Unsupported(..)) => {
                 self.failing.borrow_mut().remove(&broker);
             }
             Err(error) => {
@@ -78,13 +81,12 @@ impl CoordinatorToBrokerConnections {
         broker: BrokerId,
         (api, versions): (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<UndecodedInterBrokerResponse, CoordinatorToBrokerRequestError> {
+    ) -> Result<UndecodedInterBrokerResponse, PeerError> {
         let known = self.connected.borrow().get(&(broker, api)).cloned();
         let peer = match known.filter(|peer| !peer.connection.is_closed()) {
             Some(peer) => peer,
             None => {
-                let endpoint =
-                    endpoint_of(shard, broker).ok_or(CoordinatorToBrokerRequestError::Unknown)?;
+                let endpoint = endpoint_of(shard, broker).ok_or(PeerError::Unknown)?;
                 let peer =
                     Rc::new(BrokerConnectionWithApiVersions::open(&shard.node, &endpoint).await?);
                 // Concurrent requests may each open a connection. The last one is kept.
@@ -93,7 +95,7 @@ impl CoordinatorToBrokerConnections {
                 peer
             }
         };
-        let unsupported = CoordinatorToBrokerRequestError::Unsupported(api, *versions.start());
+        let unsupported = PeerError::Unsupported(api, *versions.start());
         let supported = peer.versions_of(api);
         let newest = supported.and_then(|it| versions.rev().find(|version| it.contains(version)));
         let version = newest.ok_or(unsupported)?;

@@ -19,13 +19,12 @@ use super::{
     transactions,
 };
 use crate::coordination::ShardCoordinators;
-use crate::coordination::transactional_append::{
-    BeginTxnVerificationShardRequest, ProduceTransaction,
-};
+use crate::coordination::transactional_append::BeginTxnVerificationShardRequest;
 use crate::logging::rate_limit::LineLimit;
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::{STEPS_MAX, Shard};
+use crate::transaction::ProduceTransaction;
 
 impl HostedCoordinatorStateMachine for GroupCoordinator {
     const TOPIC: &'static str = CONSUMER_OFFSETS;

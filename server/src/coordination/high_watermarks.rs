@@ -12,8 +12,8 @@ use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 
-use super::ShardCoordinators;
 use super::internal_topic::leader_of;
+use crate::coordination::broker_connections::Peers;
 use crate::inter_broker::broker_connection::error_of;
 use crate::logging::rate_limit::LineLimit;
 use crate::partition::TopicIdPartition;
@@ -104,10 +104,7 @@ async fn ask_broker(
         topics: topics.collect(),
         ..Default::default()
     };
-    let (peers, api) = (
-        &ShardCoordinators::of(shard).peers,
-        (ApiKey::ListOffsets, 1..=7),
-    );
+    let (peers, api) = (shard.service::<Peers>(), (ApiKey::ListOffsets, 1..=7));
     let sent = peers.try_send_request(shard, leader, api, |to, version| {
         request.encode(to, version)
     });

@@ -1,5 +1,4 @@
-//! Maps groups and transactional ids to partitions of the internal topics, which are created on
-//! first use.
+//! Finds the leaders of the internal topics, which are created on first use.
 
 use std::rc::Rc;
 
@@ -11,20 +10,8 @@ use protocol::ids::{BrokerId, PartitionIndex};
 use crate::inter_broker::forwarding::auto_topic_creation;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::partition::TopicIdPartition;
+pub use crate::shard::coordinator_partition::partition_of;
 use crate::shard::{METADATA_SHARD, Shard};
-
-/// Returns the partition of `topic` for a group or a transactional id, or NOT_COORDINATOR if the
-/// topic does not exist.
-pub fn partition_of(shard: &Shard, topic: &str, key: &str) -> Result<TopicIdPartition, ErrorCode> {
-    let image = shard.image();
-    let topic = image.topic(topic).ok_or(ErrorCode::NotCoordinator)?;
-    let count = image.hashed_partitions(&topic.name);
-    let count = count.unwrap_or(topic.partitions.len()) as u32;
-    Ok(TopicIdPartition {
-        topic_id: topic.id,
-        partition: PartitionIndex((hash(key) % count) as i32),
-    })
-}
 
 /// Returns the broker that leads a partition of any topic. A standalone node leads all.
 pub fn leader_of(
@@ -88,30 +75,4 @@ pub async fn ensure(shard: &Rc<Shard>, topic: &str) -> Result<(), ErrorCode> {
         "could not create an internal topic, so {affected}; retrying at the next request"
     );
     Err(ErrorCode::CoordinatorNotAvailable)
-}
-
-/// The absolute value of Java's `String.hashCode`, or 0 for the smallest integer.
-fn hash(key: &str) -> u32 {
-    let unit = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(i32::from(unit));
-    let hash = key.encode_utf16().fold(0, unit);
-    hash.checked_abs().unwrap_or(0) as u32
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn keys_are_hashed_like_kafka() {
-        // Computed by Java: Utils.abs(key.hashCode()).
-        for (key, expected) in [
-            ("", 0),
-            ("a", 97),
-            ("console-consumer-1", 35_782_224),
-            ("polygenelubricants", 0), // The smallest integer.
-            ("gruppe-\u{e4}\u{1f600}", 1_282_783_819),
-        ] {
-            assert_eq!(hash(key), expected, "{key}");
-        }
-    }
 }

@@ -14,6 +14,7 @@ use protocol::ids::ProducerId;
 
 use crate::inter_broker::controller_client::allocate_producer_ids::NextKraftProducerIdShardRequest;
 use crate::metadata::change::MetadataChangeShardRequest;
+use crate::shard::services::PerShardService;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The unused ids of the shard's block.
@@ -21,6 +22,8 @@ use crate::shard::{METADATA_SHARD, Shard};
 pub struct ProducerIdManager {
     left: RefCell<Range<i64>>,
 }
+
+impl PerShardService for ProducerIdManager {}
 
 impl ProducerIdManager {
     /// Returns the next id, from a new block if the current one is used up.

@@ -20,11 +20,11 @@ use protocol::messages::add_partitions_to_txn::{
 use ring::event::OneshotSender;
 
 use super::ShardCoordinators;
-use super::broker_connections::CoordinatorToBrokerRequestError;
-use super::transactional_append::ProduceTransaction;
-use super::transactions::Verification;
+use super::broker_connections::PeerError;
+use crate::coordination::broker_connections::Peers;
 use crate::inter_broker::broker_connection::error_of;
 use crate::shard::Shard;
+use crate::transaction::{ProduceTransaction, Verification};
 
 /// The transactions of one request.
 const TRANSACTIONS_MAX: usize = 256;
@@ -116,7 +116,7 @@ async fn send_request(shard: &Shard, coordinator: BrokerId, queued: Vec<Queued>)
         transactions,
         ..Default::default()
     };
-    let peers = &ShardCoordinators::of(shard).peers;
+    let peers = shard.service::<Peers>();
     let api = (
         ApiKey::AddPartitionsToTxn,
         ADD_PARTITIONS_TO_TXN..=ADD_PARTITIONS_TO_TXN,
@@ -125,7 +125,7 @@ async fn send_request(shard: &Shard, coordinator: BrokerId, queued: Vec<Queued>)
     let received = match peers.send_request(shard, coordinator, api, encode).await {
         Ok(received) => received,
         // As in Kafka, transactions are not verified until the coordinator is upgraded. Adding cannot be skipped.
-        Err(CoordinatorToBrokerRequestError::Unsupported(..)) => {
+        Err(PeerError::Unsupported(..)) => {
             for (transaction, sender) in request.transactions.iter().zip(senders) {
                 let skipped = transaction.verify_only.then(Vec::new);
                 sender.send(skipped.ok_or(ErrorCode::UnsupportedVersion));

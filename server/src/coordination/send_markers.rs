@@ -13,9 +13,9 @@ use protocol::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
-use super::ShardCoordinators;
 use super::append_markers::{self, TxnMarker};
 use super::internal_topic::leader_of;
+use crate::coordination::broker_connections::Peers;
 use crate::logging::rate_limit::LineLimit;
 use crate::shard::Shard;
 
@@ -73,7 +73,7 @@ async fn send_request(
     partitions: Vec<TxnTopicPartition>,
 ) -> Vec<(TxnTopicPartition, ErrorCode)> {
     let request = request(marker, &partitions);
-    let peers = &ShardCoordinators::of(shard).peers;
+    let peers = shard.service::<Peers>();
     let api = (ApiKey::WriteTxnMarkers, WRITE_TXN_MARKERS);
     let encode = |encoder: &mut _, version| request.encode(encoder, version);
     let received = peers.send_request(shard, leader, api, encode).await;

@@ -53,12 +53,12 @@ const PRODUCER: ProducerIdAndEpoch = ProducerIdAndEpoch {
 };
 
 /// A broker in ZooKeeper mode with the only partition of `__consumer_offsets`.
-struct Broker {
-    shard: Rc<Shard>,
+pub(crate) struct Broker {
+    pub(crate) shard: Rc<Shard>,
     partition: Rc<Partition>,
 }
 
-fn with_broker(test: impl AsyncFnOnce(Broker)) {
+pub(crate) fn with_broker(test: impl AsyncFnOnce(Broker)) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().to_str().unwrap();
     let settings = [

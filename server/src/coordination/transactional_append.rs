@@ -9,7 +9,6 @@
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use coordinator::state_machine::ProducerIdAndEpoch;
 use coordinator::transaction::{TransactionVersion, TxnTopicPartition};
@@ -19,49 +18,17 @@ use protocol::batch::BatchHeader;
 use protocol::error::ErrorCode;
 
 use crate::clock;
-use crate::coordination::transactions;
+use crate::handlers;
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{AppendErrorDetails, AppendOutcome, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseAddress, ShardResponseSender};
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
+use crate::transaction::ProduceTransaction;
 
 /// Batches of coordinators have no sequence numbers.
 const NO_SEQUENCE: i32 = -1;
-
-/// The transaction of a produce request.
-pub struct ProduceTransaction {
-    pub transactional_id: Arc<str>,
-    /// The producer in the batches.
-    pub producer: ProducerIdAndEpoch,
-    /// Whether the client supports the error TRANSACTION_ABORTABLE.
-    pub supports_abortable: bool,
-    /// The rules of the request.
-    pub version: TransactionVersion,
-}
-
-impl ProduceTransaction {
-    /// Whether the coordinator is asked before the first batch in a partition. Adding cannot be disabled.
-    pub fn needs_coordinator(&self, shard: &Shard) -> bool {
-        self.version.bumps_epoch()
-            || shard
-                .borrow_live()
-                .transactions
-                .partition_verification_enable
-    }
-
-    /// The error code for the client if the coordinator did not confirm the transaction.
-    pub fn client_error(&self, error: ErrorCode) -> ErrorCode {
-        match error {
-            ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
-            ErrorCode::TransactionAbortable if !self.supports_abortable => {
-                ErrorCode::InvalidTxnState
-            }
-            error => error,
-        }
-    }
-}
 
 /// The result of the first attempt to append a batch.
 enum TxnAppendFirstAttemptResult {
@@ -170,7 +137,9 @@ async fn rejections(
     if names.is_empty() {
         return attempts.iter().map(|_| None).collect();
     }
-    let verified = transactions::verify(shard, transaction, names).await;
+    let verified = handlers::of(shard)
+        .verify_transaction(shard, transaction, names)
+        .await;
     let rejection = |attempt: &TxnAppendFirstAttemptResult| {
         let name = name(attempt)?;
         match &verified {

@@ -23,11 +23,11 @@ use super::{
     remote_verification, send_markers,
 };
 use crate::coordination::producer_ids::ProducerIdManager;
-use crate::coordination::transactional_append::ProduceTransaction;
 use crate::logging::rate_limit::LineLimit;
 use crate::logging::text::Quoted;
 use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
+use crate::transaction::{ProduceTransaction, Verification};
 
 impl HostedCoordinatorStateMachine for Transactions {
     const TOPIC: &'static str = TRANSACTION_STATE;
@@ -155,9 +155,6 @@ fn accepted(response: TxnCoordinatorResponse) -> Result<TxnCoordinatorResponse, 
         response => Ok(response),
     }
 }
-
-/// The partitions that are not part of a transaction, with their errors, or an error for all.
-pub type Verification = Result<Vec<(TxnTopicPartition, ErrorCode)>, ErrorCode>;
 
 /// Verifies that partitions are part of a producer's transaction, or with version 2 adds them (KIP-890). The
 /// coordinator may be on another broker.

@@ -12,10 +12,6 @@
 //!
 //! A row with `forwarded` is served by the KRaft controller if the broker has one (`forward`).
 
-use std::future::Future;
-use std::pin::Pin;
-use std::rc::Rc;
-
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::messages::alter_configs::in_frame::AlterConfigsRequest;
@@ -24,91 +20,20 @@ use protocol::messages::create_topics::in_frame::CreateTopicsRequest;
 use protocol::messages::delete_records::in_frame::DeleteRecordsRequest;
 use protocol::messages::delete_topics::in_frame::DeleteTopicsRequest;
 use protocol::messages::describe_configs::in_frame::DescribeConfigsRequest;
-use protocol::messages::fetch::in_frame::FetchRequest;
 use protocol::messages::find_coordinator::in_frame::FindCoordinatorRequest;
 use protocol::messages::incremental_alter_configs::in_frame::IncrementalAlterConfigsRequest;
 use protocol::messages::list_offsets::in_frame::ListOffsetsRequest;
 use protocol::messages::metadata::in_frame::MetadataRequest;
 use protocol::messages::offset_for_leader_epoch::in_frame::OffsetForLeaderEpochRequest;
-use protocol::messages::produce::in_frame::ProduceRequest;
-use protocol::wire::WireDecoder;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::handle::forward::{self, ErrorResponseFn, KraftControllerForwarding};
 use crate::handle::{
     cluster, configs, error_responses, groups, records, security, share, topics, transactions,
 };
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
-
-/// The function that serves the requests of one API.
-pub type RequestHandler = fn(Rc<Shard>, ApiRequest) -> RunningRequestHandler;
-pub type RunningRequestHandler = Pin<Box<dyn Future<Output = RequestOutcome>>>;
-
-/// The properties of an API that clients may call.
-pub struct ApiDispatchTableEntry {
-    pub handler: RequestHandler,
-    /// The earlier requests of the connection that it waits for.
-    pub order: RequestOrdering,
-    /// How its memory is estimated.
-    pub weight: RequestMemoryEstimationMethod,
-    pub forwarding: KraftControllerForwarding,
-}
-
-/// The basis for estimating the memory of a request.
-pub enum RequestMemoryEstimationMethod {
-    /// The number of its elements: its arrays stay in the frame and are read from there.
-    Elements(fn(&mut WireDecoder<'_>, i16) -> bool),
-    /// The size of its frame, since it is decoded completely.
-    Bytes,
-}
-
-/// The order of a request relative to others of its connection. Kafka serves them one after
-/// another. Here they overlap where the client cannot notice.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum RequestOrdering {
-    /// It may overlap with all other requests.
-    Free,
-    /// It appends to logs, and may overlap with other appends.
-    Appends,
-    /// The same, but the next request waits until this one allows it. The transaction of a produce
-    /// request may have to be verified first. If the producer's next request overtook it, its
-    /// sequence numbers would be out of order, which the producer treats as a loss of records.
-    AppendsAndHoldsNext,
-    /// It changes what requests with [`RequestOrdering::Reads`] return.
-    Changes,
-    /// It waits until all earlier requests with changes are complete: a consumer that commits
-    /// offsets and then fetches them gets its own commit.
-    Reads,
-    /// It also waits for earlier appends, since it reads logs.
-    ReadsLogs,
-    /// It waits like [`RequestOrdering::ReadsLogs`], and changes what such requests return.
-    ChangesLogs,
-}
-
-impl ApiDispatchTableEntry {
-    /// Starts serving a request, here or at the KRaft controller.
-    pub fn start(&self, shard: Rc<Shard>, request: ApiRequest) -> RunningRequestHandler {
-        if let KraftControllerForwarding::Whole(error_response) = self.forwarding
-            && let Some(status) = shard.node.kraft_control().cloned()
-        {
-            return Box::pin(async move {
-                forward::whole(&shard, &status, &request, error_response).await
-            });
-        }
-        (self.handler)(shard, request)
-    }
-
-    fn forwarded(mut self, error_response: ErrorResponseFn) -> Self {
-        self.forwarding = KraftControllerForwarding::Whole(error_response);
-        self
-    }
-
-    fn forwarded_by_handler(mut self) -> Self {
-        self.forwarding = KraftControllerForwarding::ByHandler;
-        self
-    }
-}
+use crate::handlers::{
+    ApiDispatchTableEntry, KraftControllerForwarding, RequestMemoryEstimationMethod,
+    RequestOrdering,
+};
 
 /// Wraps a handler in the access of its row.
 macro_rules! authorized {
@@ -160,8 +85,8 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
     Some(match key {
         // API => handler, order, access, and the request if its arrays stay in the frame.
         // Records.
-        ApiKey::Produce => api!(records::produce::handle, Appends, Resources, ProduceRequest),
-        ApiKey::Fetch => api!(records::fetch::handle, ReadsLogs, Resources, FetchRequest),
+        ApiKey::Produce => records::produce::API,
+        ApiKey::Fetch => records::fetch::API,
         ApiKey::ListOffsets => api!(
             records::list_offsets::handle,
             ReadsLogs,

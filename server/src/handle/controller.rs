@@ -9,19 +9,17 @@ use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use security::principal::KafkaPrincipal;
 
-use super::apis::{
-    ApiDispatchTableEntry, RequestMemoryEstimationMethod, RequestOrdering, authorized,
-};
+use super::apis::authorized;
 use super::enabled_apis::is_forwarded;
 use super::error_responses;
-use super::forward::KraftControllerForwarding;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use crate::connection::authentication::stale_login::{NOT_CAUGHT_UP, forms_quorum, is_open};
+use crate::handlers::{
+    ApiDispatchTableEntry, KraftControllerForwarding, RequestMemoryEstimationMethod,
+    RequestOrdering,
+};
 use crate::kraft::voter::KraftVoterHandle;
 use crate::shard::Shard;
-
-/// Why a controller closes a connection after its start.
-pub const NOT_CAUGHT_UP: &str = "this controller has not caught up with a leader since its start, so its ACLs and users \
-                                 may be old. Use another controller, or start a majority of the voters";
 
 /// Returns the row of an API that a controller serves with a handler of its own.
 pub fn own_api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
@@ -104,27 +102,6 @@ pub fn check_acls_are_loaded(
         true => Err(NOT_CAUGHT_UP),
         false => Ok(()),
     }
-}
-
-/// Whether voters need an API to elect a leader and to copy its log.
-pub fn forms_quorum(key: ApiKey) -> bool {
-    is_open(key)
-        || matches!(
-            key,
-            ApiKey::Vote
-                | ApiKey::BeginQuorumEpoch
-                | ApiKey::EndQuorumEpoch
-                | ApiKey::Fetch
-                | ApiKey::FetchSnapshot
-                | ApiKey::UpdateRaftVoter
-        )
-}
-
-fn is_open(key: ApiKey) -> bool {
-    matches!(
-        key,
-        ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate
-    )
 }
 
 /// Whether a controller serves an API. There is no Metadata, and nothing about records or groups.

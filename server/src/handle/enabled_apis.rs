@@ -4,14 +4,52 @@ use protocol::api::{API_TABLE, ApiKey, ApiSpec};
 use protocol::messages::api_versions::ApiVersion;
 
 use crate::handle::apis::api;
-use crate::handle::forward::KraftControllerForwarding;
+use crate::handle::cluster::api_versions;
+use crate::handle::controller;
+use crate::handlers::{ApiDispatchTableEntry, KraftControllerForwarding};
 use crate::node::SharedNodeState;
+
+/// The row of an API that any kind of node serves.
+pub fn of_any_node(key: ApiKey) -> Option<ApiDispatchTableEntry> {
+    api(key).or_else(|| controller::own_api(key))
+}
+
+/// The row with which the node serves a request, or the reason for closing the connection.
+pub fn select(
+    node: &SharedNodeState,
+    key: ApiKey,
+    version: i16,
+) -> Result<ApiDispatchTableEntry, String> {
+    let disabled = || format!("API key {} ({key:?}) is not enabled", key.code());
+    let unsupported = || format!("{key:?} version {version} is not supported");
+    let mut api = of_any_node(key).ok_or_else(disabled)?;
+    if !key.spec().has_version(version) {
+        if key != ApiKey::ApiVersions {
+            return Err(unsupported());
+        }
+        api.handler = |_, request| Box::pin(async { api_versions::unsupported(request) });
+    }
+    if !is_enabled(key, node) {
+        return Err(match node.is_kraft_controller() {
+            true => format!(
+                "{key:?} arrived on a controller listener, which serves no clients. Give the client the address of a \
+                 broker's listener; tools reach a controller with --bootstrap-controller"
+            ),
+            false => disabled(),
+        });
+    }
+    if key != ApiKey::ApiVersions && version > version_max(key, node) {
+        return Err(unsupported());
+    }
+    let of_controller = node.is_kraft_controller().then(|| controller::own_api(key));
+    Ok(of_controller.flatten().unwrap_or(api))
+}
 
 /// Whether the node serves an API: a broker in ZooKeeper mode has the APIs of Kafka in that mode,
 /// other nodes those of a KRaft broker.
 pub fn is_enabled(key: ApiKey, node: &SharedNodeState) -> bool {
     if node.is_kraft_controller() {
-        return super::controller::serves(key);
+        return controller::serves(key);
     }
     let needs_zookeeper = matches!(
         key,

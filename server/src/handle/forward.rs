@@ -13,7 +13,8 @@ use protocol::api::{AnyResponse, ApiKey};
 use protocol::error::ErrorCode;
 use protocol::wire::{DecodeError, WireDecoder, WireEncoder};
 
-use crate::handle::apis::{self, RequestOrdering};
+use crate::handle::apis;
+use crate::handlers::{ErrorResponseFn, RequestOrdering};
 use crate::inter_broker::broker_connection::BrokerConnectionError;
 use crate::inter_broker::forwarding::envelope::EnvelopedClientRequest;
 use crate::inter_broker::forwarding::{ForwardedRequestEffect, ForwardingError};
@@ -25,19 +26,6 @@ use crate::shard::Shard;
 
 /// Larger responses are decoded and encoded on a computing thread.
 const RESPONSE_BYTES_ON_SHARD_MAX: usize = 64 * 1024;
-
-/// A function of `error_responses`.
-pub type ErrorResponseFn = fn(&ApiRequest, ErrorCode) -> RequestOutcome;
-
-/// What happens to the requests of an API under a KRaft controller.
-#[derive(Clone, Copy)]
-pub enum KraftControllerForwarding {
-    Never,
-    /// They are forwarded in place of the handler and of its check of access.
-    Whole(ErrorResponseFn),
-    /// The handler forwards what is left after its own part.
-    ByHandler,
-}
 
 /// Forwards the request unchanged. `error_response` responds if the controller does not.
 pub async fn whole(

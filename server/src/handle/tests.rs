@@ -102,7 +102,7 @@ fn row(spec: &ApiSpec) -> String {
         let entry = list.iter().find(|(keys, _)| keys.contains(&spec.key));
         entry.map(|(_, text)| *text)
     };
-    let (here, note) = match (super::api(spec.key).is_some(), text_of(NOT_SERVED)) {
+    let (here, note) = match (super::apis::api(spec.key).is_some(), text_of(NOT_SERVED)) {
         (true, None) => (versions, text_of(NOTES).unwrap_or_default()),
         (false, Some(reason)) => ("no".to_owned(), reason),
         (served, _) => panic!(

@@ -32,6 +32,7 @@ use crate::inter_broker::kraft_controller_connection::KraftControllerConnection;
 use crate::logging::rate_limit::LineLimit;
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::shard::Shard;
+use crate::shard::services::PerShardService;
 use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// How long a request waits for its turn and is repeated, as in Kafka.
@@ -108,6 +109,8 @@ pub struct KraftRequestForwarder {
     /// Whether the controller has refused DescribeQuorum on this connection. It logs each refusal.
     is_high_watermark_denied: Cell<bool>,
 }
+
+impl PerShardService for KraftRequestForwarder {}
 
 /// A request to the active controller, which can be sent several times.
 trait RepeatableControllerRequest {

@@ -35,6 +35,7 @@ use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
+use crate::shard::services::PerShardService;
 
 /// The fetchers of a shard.
 #[derive(Default)]
@@ -42,6 +43,8 @@ pub struct ReplicaFetcherManager {
     by_leader: RefCell<HashMap<BrokerId, Rc<ReplicaFetcher>>>,
     leaders: RefCell<TrustedKeyMap<TopicIdPartition, BrokerId>>,
 }
+
+impl PerShardService for ReplicaFetcherManager {}
 
 /// Fetches partitions for as long as the shard follows their leaders.
 pub struct FetcherHook;

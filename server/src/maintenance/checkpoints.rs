@@ -16,6 +16,7 @@ use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::change::MetadataChangeQueue;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::services::OptionalService;
 
 /// A request to the metadata shard to write the checkpoints of one log directory now. A node that stops
 /// writes them anyway.
@@ -32,6 +33,8 @@ const WAITING_MAX: usize = 1024;
 /// The writer of each log directory, with the requests that wait for its next write.
 #[derive(Default)]
 pub struct CheckpointWritersByLogDir(RefCell<Vec<Rc<LogDirCheckpointWriter>>>);
+
+impl OptionalService for CheckpointWritersByLogDir {}
 
 /// Writes the checkpoints of one log directory, so that a disk which stalls delays no other.
 struct LogDirCheckpointWriter {

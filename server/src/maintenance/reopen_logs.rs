@@ -84,13 +84,12 @@ mod tests {
     use protocol::ids::PartitionIndex;
 
     use super::*;
-    use crate::zk::control_requests::tests::with_broker;
+    use crate::coordination::tests::with_broker;
 
     #[test]
     fn a_log_is_retried_only_while_its_partition_is_offline() {
-        with_broker(async |broker, _| {
+        with_broker(async |broker| {
             let shard = &broker.shard;
-            broker.publish(0).await;
             let key = TopicIdPartition {
                 topic_id: shard.image().topic("t").unwrap().id,
                 partition: PartitionIndex(0),

@@ -27,6 +27,7 @@ use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::metadata_mode::MetadataMode;
 use crate::partition::{Partition, TopicIdPartition};
+use crate::shard::services::OptionalService;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// A directory that no broker has. Unlike `LOST`, which an empty log leaves as soon as it can be written, it tells
@@ -40,6 +41,8 @@ pub struct UnsentReplicaDirectoryAssignments {
     by_replica: RefCell<TrustedKeyMap<TopicIdPartition, Uuid>>,
     added: LocalNotify,
 }
+
+impl OptionalService for UnsentReplicaDirectoryAssignments {}
 
 impl UnsentReplicaDirectoryAssignments {
     /// Waits for assignments, and removes up to `count_max` of them.

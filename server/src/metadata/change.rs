@@ -22,6 +22,7 @@ use crate::node::SharedNodeState;
 use crate::quota::request_quotas::QuotasOfRequest;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::services::OptionalService;
 use crate::shard::task_lock::ShardLocalAsyncMutex;
 use crate::shard::task_queue::SerialTaskQueue;
 
@@ -127,6 +128,8 @@ pub struct MetadataChangeQueue {
     /// Held while an image is published.
     pub publishing: ShardLocalAsyncMutex,
 }
+
+impl OptionalService for MetadataChangeQueue {}
 
 impl MetadataChangeQueue {
     /// The node's queue; `None` on other shards than [`crate::shard::METADATA_SHARD`], and on a KRaft broker.

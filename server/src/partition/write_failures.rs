@@ -32,8 +32,7 @@ impl Partition {
         end.filter(|end| *end > ring::timer::now())
     }
 
-    /// Simulates that no write has succeeded for this time.
-    #[cfg(test)]
+    /// For tests: simulates that no write has succeeded for this time.
     pub fn fail_writes_for(&self, duration: Duration) {
         let first = ring::timer::now();
         let last = first + duration;

@@ -65,8 +65,7 @@ impl Shard {
         }
     }
 
-    /// Places a replica on a node with one shard.
-    #[cfg(test)]
+    /// For tests: places a replica on a node with one shard.
     pub fn place_on_only_shard(&self, key: TopicIdPartition) {
         let mut replicas = ReplicasToPlaceOnShards::default();
         replicas.add(key, &[]);

@@ -2,10 +2,16 @@
 //! the shard does not depend on them. `start/shard_service_list` has the list.
 
 use std::any::{Any, type_name};
+use std::rc::Rc;
 
-/// A type of which every shard has a value in every mode. For what only some shards have it is an
-/// `Option`. Only the list in `start/shard_service_list` implements it, so a request for another type does not compile.
+/// A type of which every shard has a value in every mode. `start/shard_service_list` must list it.
 pub trait PerShardService: 'static {}
+
+/// A type that only some shards have. Their service is an `Option` of it.
+pub trait OptionalService: 'static {}
+
+impl<T: OptionalService> PerShardService for Option<T> {}
+impl<T: OptionalService> OptionalService for Rc<T> {}
 
 /// A shard's services, looked up by type.
 #[derive(Default)]

@@ -1,5 +1,6 @@
 //! Wakes the fetches of one shard's connections that wait for more bytes or for their deadline.
 
+use crate::shard::services::PerShardService;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -13,6 +14,8 @@ pub struct FetchWakeups {
     next: Cell<u64>,
     ended: Cell<bool>,
 }
+
+impl PerShardService for FetchWakeups {}
 
 /// A waiting fetch; it is removed on drop.
 pub struct FetchWakeup<'a> {

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use crate::partition::fetch_watcher::FetchWatcher;
 use crate::shard::ShardId;
+use crate::shard::services::PerShardService;
 
 /// Identifies a waiting fetch on all shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -29,6 +30,8 @@ pub struct WakeAfter {
 pub struct FetchWatchers {
     by_fetch_id: RefCell<HashMap<DelayedFetchId, Rc<FetchWatcher>>>,
 }
+
+impl PerShardService for FetchWatchers {}
 
 impl FetchWatchers {
     /// Adds a watcher and cancels an earlier one of the same fetch.

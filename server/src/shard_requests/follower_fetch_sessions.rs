@@ -15,6 +15,7 @@ use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::partition::TopicIdPartition;
 use crate::partition::fetch_session_changes::{DirtyFlag, DirtyPartitions};
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::services::PerShardService;
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::fetch_records::{
     ClientFormats, FetchIsolation, FetchShardRequest, FetchingReplica, FirstBatch, LogReadResult,
@@ -78,6 +79,8 @@ pub struct FollowerFetchShardResponse {
 pub struct ShardSessions {
     by_session: RefCell<HashMap<SessionKey, ShardSession>>,
 }
+
+impl PerShardService for ShardSessions {}
 
 struct ShardSession {
     follower: FetchingReplica,

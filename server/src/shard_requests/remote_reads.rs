@@ -28,6 +28,7 @@ use super::fetch_records::FetchIsolation;
 use crate::partition::fetch_watcher::FetchWatcher;
 use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
+use crate::shard::services::PerShardService;
 use download::Downloaded;
 pub use download::add_aborted;
 pub use failure::ReadFailure;
@@ -78,6 +79,8 @@ pub struct RemoteReads {
     downloads: Rc<Downloads>,
     errors: Rc<LastErrors>,
 }
+
+impl PerShardService for RemoteReads {}
 
 #[derive(Default)]
 struct Downloads {

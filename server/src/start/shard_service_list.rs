@@ -6,9 +6,12 @@ use std::rc::Rc;
 use crate::authorizer::shard_acls::ShardAclCache;
 use crate::connection::registry::ConnectionRegistry;
 use crate::coordination::ShardCoordinators;
+use crate::coordination::broker_connections::Peers;
 use crate::coordination::producer_ids::ProducerIdManager;
+use crate::handle::ServerHandlers;
 use crate::handle::records::fetch::follower_session::FollowerSessions;
 use crate::handle::records::fetch::session::{FetchSessionCache, SessionIds};
+use crate::handlers::Handlers;
 use crate::inter_broker::controller_client::allocate_producer_ids::KraftProducerIdBlocks;
 use crate::inter_broker::controller_client::alter_partition::AlterPartitionManager;
 use crate::inter_broker::forwarding::KraftRequestForwarder;
@@ -21,7 +24,7 @@ use crate::metadata::assign_directories::UnsentReplicaDirectoryAssignments;
 use crate::metadata::change::MetadataChangeQueue;
 use crate::metadata::store::MetadataStore;
 use crate::node::SharedNodeState;
-use crate::shard::services::{PerShardService, PerShardServiceRegistry};
+use crate::shard::services::PerShardServiceRegistry;
 use crate::shard::{METADATA_SHARD, ShardId};
 use crate::shard_requests::fetch_wakeups::FetchWakeups;
 use crate::shard_requests::fetch_watchers::FetchWatchers;
@@ -31,18 +34,8 @@ use crate::shard_requests::remote_reads::RemoteReads;
 use crate::share::SharePartitions;
 use crate::tiered::Tiered;
 use crate::transport::reload_stores::TlsKeystoreReloader;
-use crate::zk::ZkModeBrokerComponents;
-use crate::zk::control_requests::ControlRequestQueue;
 use crate::zk::isr_notification;
 use crate::zk::join_cluster::OwnZkSessionAndRegistration;
-
-/// Makes each type a [`PerShardService`] and adds its value, so that neither can be forgotten.
-macro_rules! services {
-    ($($service:ty = $value:expr;)*) => {{
-        $(#[allow(non_local_definitions)] impl PerShardService for $service {})*
-        PerShardServiceRegistry::default()$(.with::<$service>($value))*
-    }};
-}
 
 /// Only the metadata shard has a `store`, except in KRaft mode, and in ZooKeeper mode `joined`. A KRaft controller's
 /// shard has a `store` and a `voter`.
@@ -59,34 +52,36 @@ pub fn of_shard(
     let ids = |cache| SessionIds::new(2 * id.0 + cache, 2 * node.shards);
     let is_metadata_shard = id == METADATA_SHARD;
     let notifier = joined.map(|joined| isr_notification::notifier(joined.session.clone()));
-    services! {
-        ConnectionRegistry = ConnectionRegistry::default();
-        ShardAclCache = ShardAclCache::default();
-        ShardCoordinators = ShardCoordinators::default();
-        SharePartitions = SharePartitions::default();
-        Tiered = Tiered::default();
-        FetchWakeups = FetchWakeups::default();
-        ReplicaFetcherManager = ReplicaFetcherManager::default();
-        ProposedIsrChanges = ProposedIsrChanges::default();
-        LogDirMoves = LogDirMoves::default();
-        ProducerIdManager = ProducerIdManager::default();
-        KraftRequestForwarder = KraftRequestForwarder::default();
-        PendingAutoTopicCreations = PendingAutoTopicCreations::default();
-        FetchWatchers = FetchWatchers::default();
-        ShardSessions = ShardSessions::default();
-        RefCell<FetchSessionCache> = RefCell::new(FetchSessionCache::new(slots, ids(0)));
-        RefCell<FollowerSessions> = RefCell::new(FollowerSessions::new(follower_slots, ids(1)));
-        RemoteReads = RemoteReads::default();
+    PerShardServiceRegistry::default()
+        // The first, since each request looks it up.
+        .with::<&dyn Handlers>(&ServerHandlers)
+        .with(Peers::default())
+        .with(ConnectionRegistry::default())
+        .with(ShardAclCache::default())
+        .with(ShardCoordinators::default())
+        .with(SharePartitions::default())
+        .with(Tiered::default())
+        .with(FetchWakeups::default())
+        .with(ReplicaFetcherManager::default())
+        .with(ProposedIsrChanges::default())
+        .with(LogDirMoves::default())
+        .with(ProducerIdManager::default())
+        .with(KraftRequestForwarder::default())
+        .with(PendingAutoTopicCreations::default())
+        .with(FetchWatchers::default())
+        .with(ShardSessions::default())
+        .with(RefCell::new(FetchSessionCache::new(slots, ids(0))))
+        .with(RefCell::new(FollowerSessions::new(follower_slots, ids(1))))
+        .with(RemoteReads::default())
         // On the metadata shard.
-        Option<AlterPartitionManager> = is_metadata_shard.then(|| AlterPartitionManager::new(notifier));
-        Option<KraftProducerIdBlocks> = is_metadata_shard.then(KraftProducerIdBlocks::default);
-        Option<UnsentReplicaDirectoryAssignments> = is_metadata_shard.then(UnsentReplicaDirectoryAssignments::default);
-        Option<TlsKeystoreReloader> = is_metadata_shard.then(TlsKeystoreReloader::default);
-        Option<CheckpointWritersByLogDir> = is_metadata_shard.then(CheckpointWritersByLogDir::default);
-        Option<Rc<MetadataChangeQueue>> = store.map(MetadataChangeQueue::new);
-        Option<Rc<KraftVoterHandle>> = voter;
+        .with(is_metadata_shard.then(|| AlterPartitionManager::new(notifier)))
+        .with(is_metadata_shard.then(KraftProducerIdBlocks::default))
+        .with(is_metadata_shard.then(UnsentReplicaDirectoryAssignments::default))
+        .with(is_metadata_shard.then(TlsKeystoreReloader::default))
+        .with(is_metadata_shard.then(CheckpointWritersByLogDir::default))
+        .with(store.map(MetadataChangeQueue::new))
+        .with(voter)
         // On the metadata shard of a broker with ZooKeeper.
-        Option<ControlRequestQueue> = joined.map(OwnZkSessionAndRegistration::control_queue);
-        Option<Rc<ZkModeBrokerComponents>> = joined.map(OwnZkSessionAndRegistration::broker_state);
-    }
+        .with(joined.map(OwnZkSessionAndRegistration::control_queue))
+        .with(joined.map(OwnZkSessionAndRegistration::broker_state))
 }

@@ -19,6 +19,7 @@ use security::tls::{KeyAndTrustStoreDigests, TlsSettings};
 use crate::node::listener_security::ListenerSecurity;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::services::OptionalService;
 use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// How often the files are read. Changed files are loaded when two reads find the same contents, since a
@@ -33,6 +34,8 @@ pub struct TlsKeystoreReloader {
     reloading: ShardLocalAsyncMutex,
     pending: RefCell<HashMap<String, PendingTlsKeystoreReload>>,
 }
+
+impl OptionalService for TlsKeystoreReloader {}
 
 struct PendingTlsKeystoreReload {
     settings: TlsSettings,

@@ -14,7 +14,7 @@ mod move_logs_to_new_topic_id;
 mod new_topic_settings;
 mod stray_logs;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -36,6 +36,7 @@ use crate::metadata::publish::publish;
 use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::services::OptionalService;
 use crate::shard::task_queue::SerialTaskQueue;
 use crate::zk::detect_wrong_zookeeper::WrongOrStaleZkDetector;
 use crate::zk::live_image::LiveMetadataImage;
@@ -56,6 +57,8 @@ pub struct ControlRequestQueue {
     /// Notified when the shards have metadata of a controller that knows this broker.
     metadata_received: LocalNotify,
 }
+
+impl OptionalService for ControlRequestQueue {}
 
 /// Assigns roles to partitions (LeaderAndIsr). Returns an error code for each partition, in the
 /// order of the request, or with one for the whole request.

@@ -5,9 +5,12 @@
 use protocol::api::ApiKey;
 use security::sasl::ScramCredentialQuery;
 
-use crate::handle::{NOT_CAUGHT_UP, forms_quorum};
-use crate::kraft::voter::KraftVoterHandle;
+use crate::handlers;
 use crate::shard::Shard;
+
+/// Why a controller closes a connection after its start.
+pub const NOT_CAUGHT_UP: &str = "this controller has not caught up with a leader since its start, so its ACLs and users \
+                                 may be old. Use another controller, or start a majority of the voters";
 
 pub struct StaleLogin {
     query: ScramCredentialQuery,
@@ -17,7 +20,7 @@ pub struct StaleLogin {
 impl StaleLogin {
     /// `None` if the shard's credentials are current.
     pub fn of(shard: &Shard, query: &ScramCredentialQuery) -> Option<StaleLogin> {
-        KraftVoterHandle::is_stale(shard).then(|| StaleLogin {
+        handlers::of(shard).is_stale(shard).then(|| StaleLogin {
             query: query.clone(),
             stored_key: stored_key(shard, query),
         })
@@ -25,7 +28,7 @@ impl StaleLogin {
 
     /// Returns `None` once the login is confirmed. An error closes the connection.
     pub fn check(self, shard: &Shard, frame: &[u8]) -> Result<Option<StaleLogin>, &'static str> {
-        if KraftVoterHandle::is_stale(shard) {
+        if handlers::of(shard).is_stale(shard) {
             let api = frame
                 .first_chunk()
                 .and_then(|code| ApiKey::from_code(i16::from_be_bytes(*code)));
@@ -41,6 +44,28 @@ impl StaleLogin {
             false => Ok(None),
         }
     }
+}
+
+/// Whether voters need an API to elect a leader and to copy its log.
+pub fn forms_quorum(key: ApiKey) -> bool {
+    is_open(key)
+        || matches!(
+            key,
+            ApiKey::Vote
+                | ApiKey::BeginQuorumEpoch
+                | ApiKey::EndQuorumEpoch
+                | ApiKey::Fetch
+                | ApiKey::FetchSnapshot
+                | ApiKey::UpdateRaftVoter
+        )
+}
+
+/// Whether an API needs no login.
+pub fn is_open(key: ApiKey) -> bool {
+    matches!(
+        key,
+        ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate
+    )
 }
 
 fn stored_key(shard: &Shard, query: &ScramCredentialQuery) -> Option<Vec<u8>> {

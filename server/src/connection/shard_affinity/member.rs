@@ -5,7 +5,7 @@ use protocol::messages::header::RequestHeader;
 use protocol::topic_name::CONSUMER_OFFSETS;
 use protocol::wire::{Layout, WireDecoder};
 
-use crate::coordination::internal_topic::partition_of;
+use crate::shard::coordinator_partition::partition_of;
 use crate::shard::{Shard, ShardId};
 
 /// Their bodies are flexible, and begin with the group's id.

@@ -16,6 +16,7 @@ use ring::event::{OneshotReceiver, OneshotSender};
 
 use super::Outcome;
 use crate::coordination::ShardCoordinators;
+use crate::coordination::broker_connections::Peers;
 use crate::logging::rate_limit::LineLimit;
 use crate::shard::Shard;
 
@@ -88,8 +89,8 @@ async fn send_request(
     let (requests, mut senders): (Vec<_>, BTreeMap<_, _>) = queued.unzip();
     let api = (codec.api, 0..=codec.api.spec().version_max);
     let encode = |encoder: &mut _, version| (codec.encode_request)(&requests, encoder, version);
-    let received = ShardCoordinators::of(shard)
-        .peers
+    let received = shard
+        .service::<Peers>()
         .send_request(shard, broker, api, encode);
     let outcomes = received.await.ok()?.decode(codec.decode_response).inspect_err(|error| {
         static LINES: LineLimit = LineLimit::few();

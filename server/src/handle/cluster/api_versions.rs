@@ -12,6 +12,7 @@ use protocol::messages::api_versions::{
     ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
 
+use crate::connection::client_software::names_valid_software;
 use crate::handle::enabled_apis;
 use crate::kraft::registration;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -89,21 +90,4 @@ fn supported(shard: &Shard, version: i16) -> Vec<SupportedFeatureKey<'static>> {
             max_version: max,
         })
         .collect()
-}
-
-/// Whether the request has a valid name and version of the client's software.
-pub fn names_valid_software(body: &ApiVersionsRequest<'_>) -> bool {
-    is_software_text(&body.client_software_name) && is_software_text(&body.client_software_version)
-}
-
-/// Whether the text has only letters, digits, dashes and dots, and begins and ends with a letter or
-/// digit (KIP-511).
-fn is_software_text(text: &str) -> bool {
-    let alphanumeric = |byte: &u8| byte.is_ascii_alphanumeric();
-    let bytes = text.as_bytes();
-    bytes.first().is_some_and(alphanumeric)
-        && bytes.last().is_some_and(alphanumeric)
-        && bytes
-            .iter()
-            .all(|byte| alphanumeric(byte) || matches!(byte, b'-' | b'.'))
 }

@@ -70,7 +70,7 @@ async fn serve(
     }
     let request = inner_request(shard, outer, envelope)?;
     let (api, version) = (request.api, request.version());
-    let own = crate::handle::controller_api(api).filter(|_| shard.node.is_kraft_controller());
+    let own = crate::handle::controller::own_api(api).filter(|_| shard.node.is_kraft_controller());
     let row = own
         .or_else(|| apis::api(api))
         .ok_or(ErrorCode::InvalidRequest)?;

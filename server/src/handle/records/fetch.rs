@@ -31,6 +31,10 @@ use crate::handle::records::fetch::response::{respond, session_error};
 use crate::handle::records::fetch::session::{
     FetchPartitionKey, FetchSessionCache, FetchSessionMetadata, RequestedPartition, TopicNaming,
 };
+use crate::handlers::{
+    ApiDispatchTableEntry, KraftControllerForwarding, RequestMemoryEstimationMethod,
+    RequestOrdering,
+};
 use crate::metrics::requests::RequestTypeMetricLabel;
 use crate::metrics::topics::{TopicCounterKind, TopicCounters};
 use crate::partition::TopicIdPartition;
@@ -76,7 +80,20 @@ struct FetchParams {
     replicas: ReadableReplicas,
 }
 
-pub async fn handle(
+/// The row of Fetch in the table of APIs. It is here so that the handler is compiled with the data path.
+pub static API: ApiDispatchTableEntry = ApiDispatchTableEntry {
+    handler: |shard, request| {
+        let authorizer = RequestAuthorizer::new(&shard, &request);
+        Box::pin(handle(shard, request, authorizer))
+    },
+    order: RequestOrdering::ReadsLogs,
+    weight: RequestMemoryEstimationMethod::Elements(|decoder, version| {
+        FetchRequest::decode(decoder, version).is_ok()
+    }),
+    forwarding: KraftControllerForwarding::Never,
+};
+
+async fn handle(
     shard: Rc<Shard>,
     request: ApiRequest,
     authorizer: RequestAuthorizer,

@@ -31,15 +31,20 @@ use protocol::topic_name;
 use self::check_records::usable_records;
 use self::respond::Response;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::coordination::transactional_append::{self, ProduceTransaction};
+use crate::coordination::transactional_append;
 use crate::handle::partition_walker::{PartitionWalker, Step, TopicLookup, yield_between_steps};
 use crate::handle::request_fields::{authorized_topic, partition_key};
+use crate::handlers::{
+    ApiDispatchTableEntry, KraftControllerForwarding, RequestMemoryEstimationMethod,
+    RequestOrdering,
+};
 use crate::node::rejected_first_batches::{ProducedBatch, ProducedTopic};
 use crate::partition::{Acks, AppendOutcome, TopicIdPartition};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
+use crate::transaction::ProduceTransaction;
 
 /// The first version that supports TRANSACTION_ABORTABLE.
 const ABORTABLE_SINCE: i16 = 11;
@@ -53,7 +58,20 @@ const TOPIC_ID_SINCE: i16 = 13;
 /// Clients with this id may write to internal topics, as in Kafka.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
-pub async fn handle(
+/// The row of Produce in the table of APIs. It is here so that the handler is compiled with the data path.
+pub static API: ApiDispatchTableEntry = ApiDispatchTableEntry {
+    handler: |shard, request| {
+        let authorizer = RequestAuthorizer::new(&shard, &request);
+        Box::pin(handle(shard, request, authorizer))
+    },
+    order: RequestOrdering::Appends,
+    weight: RequestMemoryEstimationMethod::Elements(|decoder, version| {
+        ProduceRequest::decode(decoder, version).is_ok()
+    }),
+    forwarding: KraftControllerForwarding::Never,
+};
+
+async fn handle(
     shard: Rc<Shard>,
     request: ApiRequest,
     authorizer: RequestAuthorizer,

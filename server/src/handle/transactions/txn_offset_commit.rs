@@ -17,12 +17,12 @@ use protocol::messages::txn_offset_commit::{
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
-use crate::coordination::transactional_append::ProduceTransaction;
 use crate::handle::groups::offset_commit::batch_bytes_max;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::request_fields::{authorized_topic, partition_key, txn_producer};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
+use crate::transaction::ProduceTransaction;
 
 /// The first version whose clients retry while the coordinator is loading.
 const LOADING_KNOWN_SINCE: i16 = 2;

@@ -21,6 +21,7 @@ use super::{CHECK_INTERVAL, ControllerClient, ControllerRequestError};
 use crate::inter_broker::broker_connection::error_of;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::services::OptionalService;
 
 /// The next block is requested when no more ids are left than these.
 const RESERVE_IDS: i64 = 100;
@@ -35,6 +36,8 @@ pub struct KraftProducerIdBlocks {
     is_requesting: Cell<bool>,
     request_ended: LocalNotify,
 }
+
+impl OptionalService for KraftProducerIdBlocks {}
 
 /// Requests an id from the metadata shard. COORDINATOR_LOAD_IN_PROGRESS while there is none, as in Kafka.
 pub struct NextKraftProducerIdShardRequest;

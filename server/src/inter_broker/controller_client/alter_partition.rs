@@ -29,6 +29,7 @@ use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::error_of;
 use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::partition::TopicIdPartition;
+use crate::shard::services::OptionalService;
 use crate::shard::{Shard, ShardId};
 
 /// The first version that identifies topics by id.
@@ -45,6 +46,8 @@ pub struct AlterPartitionManager {
     added: LocalNotify,
     notifier: Option<ControllerIsrChangeNotifier>,
 }
+
+impl OptionalService for AlterPartitionManager {}
 
 #[derive(Debug, Clone)]
 struct PendingIsrChange {

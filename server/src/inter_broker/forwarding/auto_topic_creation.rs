@@ -35,6 +35,7 @@ use crate::logging::text::Quoted;
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::request::ApiRequest;
 use crate::shard::Shard;
+use crate::shard::services::PerShardService;
 
 /// How long a client's request waits for the topics that it has asked for first.
 const CLIENT_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -50,6 +51,8 @@ pub struct PendingAutoTopicCreations {
     /// A client has waited in vain since the controller's last response. Others then do not wait.
     is_controller_late: Cell<bool>,
 }
+
+impl PerShardService for PendingAutoTopicCreations {}
 
 /// Requests those topics of `names` that are valid and not requested yet, as `client` or else as this broker.
 pub async fn create(

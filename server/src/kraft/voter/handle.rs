@@ -20,6 +20,7 @@ use crate::kraft::observer::log_copy::KraftMetadataProgress;
 use crate::metadata::committed_image_feed::{CommittedMetadataImage, CommittedMetadataImageFeed};
 use crate::node::kraft_controller_status::KraftControllerStatus;
 use crate::shard::Shard;
+use crate::shard::services::OptionalService;
 
 pub(super) enum KraftVoterEvent {
     Request(
@@ -53,6 +54,8 @@ pub struct KraftVoterHandle {
     /// The offset of `committed` when it was first as new as a leader's.
     caught_up_at: Cell<Option<Offset>>,
 }
+
+impl OptionalService for KraftVoterHandle {}
 
 impl KraftVoterHandle {
     pub(super) fn new(status: Arc<KraftControllerStatus>, image: Arc<MetadataImage>) -> Self {

@@ -84,13 +84,13 @@ impl ReplicaRoleChangeListener for Recorder {
 }
 
 /// A broker in ZooKeeper mode with one shard.
-pub(crate) struct Broker {
-    pub(crate) shard: Rc<Shard>,
+struct Broker {
+    shard: Rc<Shard>,
     zookeeper: InMemoryZooKeeper,
 }
 
 /// Runs a broker with an empty log directory.
-pub(crate) fn with_broker(test: impl AsyncFnOnce(Broker, &Path)) {
+fn with_broker(test: impl AsyncFnOnce(Broker, &Path)) {
     let directory = tempfile::tempdir().unwrap();
     with_log_dirs(&[directory.path()], test);
 }
@@ -247,7 +247,7 @@ impl Broker {
     }
 
     /// Publishes `t`-0 with this leader; -2 deletes it.
-    pub(crate) async fn publish(&self, leader: i32) {
+    async fn publish(&self, leader: i32) {
         let request = UpdateMetadataRequest {
             controller_id: OTHER,
             controller_epoch: 1,

@@ -24,6 +24,7 @@ use crate::metrics::scalars::{ShardGaugeGuard, ShardGaugeKind};
 use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::partition::TopicIdPartition;
 use crate::request::{ApiRequest, RequestOutcome};
+use crate::shard::services::PerShardService;
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::delayed_fetch::{Next, read_until_enough};
 use crate::shard_requests::fetch_records::{LogReadResult, PartitionToFetch};
@@ -41,6 +42,8 @@ pub struct FollowerSessions {
     /// The number of sessions that have existed.
     count: u64,
 }
+
+impl PerShardService for RefCell<FollowerSessions> {}
 
 struct FollowerFetchSession {
     number: u64,

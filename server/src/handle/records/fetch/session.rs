@@ -19,7 +19,9 @@ use security::principal::KafkaPrincipal;
 use crate::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
 use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
+use crate::shard::services::PerShardService;
 use crate::shard_requests::fetch_records::LogReadResult;
+use std::cell::RefCell;
 
 /// A session that was used within this time is only evicted for a larger one.
 pub(super) const EVICTION_AFTER: Duration = Duration::from_secs(120);
@@ -196,6 +198,8 @@ pub struct FetchSessionCache {
     slots_max: usize,
     ids: SessionIds,
 }
+
+impl PerShardService for RefCell<FetchSessionCache> {}
 
 /// The ids that one of several caches gives to its sessions.
 pub struct SessionIds {
