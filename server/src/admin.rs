@@ -6,6 +6,10 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::kraft::controller_timers::decide;
+use cluster::kraft::voter::KraftVoterHandle;
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::acls::{AclBinding, AclCreateOrDeleteBatch, AclFilter, KraftOrZkAuthorizerKind};
 use controller::elect_leaders::{
     self, ElectLeadersResults, ElectLeadersType, PartitionsToElect, elect_with_log_ends,
@@ -17,20 +21,15 @@ use controller::reassignments::{self, ReassignmentTarget, ReplicationFactorChang
 use controller::topics::CommitOrValidate;
 use controller::zookeeper::ReplicaAssignment;
 use controller::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
+use node::entropy::random_u64;
+use node::state::metadata_mode::MetadataMode;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
 use raft::RaftVoterChange;
-
-use crate::entropy::random_u64;
-use crate::kraft::controller_timers::decide;
-use crate::kraft::voter::KraftVoterHandle;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::node::metadata_mode::MetadataMode;
-use crate::shard::{METADATA_SHARD, Shard};
-pub use crate::zk::acl_store::RejectedPatterns;
-use crate::zk::acl_store::{ChangeAclsShardRequest, RefreshAclsShardRequest};
-use crate::zk::controller::admin_operations::{self as zk, BusyTopics, PartitionValuesByTopic};
-use crate::zk::controller::handler_requests;
+pub use zk_mode::acl_store::RejectedPatterns;
+use zk_mode::acl_store::{ChangeAclsShardRequest, RefreshAclsShardRequest};
+use zk_mode::controller::admin_operations::{self as zk, BusyTopics, PartitionValuesByTopic};
+use zk_mode::controller::handler_requests;
 
 /// Elects the leaders of these partitions, or of all that need it.
 pub async fn elect(

@@ -6,7 +6,6 @@
 //! with the leadership of their partitions. The decisions are made in the `coordinator` crate.
 
 pub(crate) mod append_markers;
-pub(crate) mod broker_connections;
 mod driver;
 mod encode_batch;
 mod group_cluster;
@@ -23,7 +22,6 @@ pub(crate) mod share_state;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod topic_expressions;
-pub(crate) mod transactional_append;
 pub mod transactions;
 
 use std::cell::{Cell, RefCell};
@@ -31,24 +29,25 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::partition::Partition;
+use broker::partition::result_collector::ResultCollector;
+use broker::shard::Shard;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::role_change_hooks::ReplicaRoleChangeListener;
+use broker::shard::services::PerShardService;
+use broker::shard_requests::split_by_shard::PartitionsByShard;
 use coordinator::group::GroupType;
 use coordinator::share::store::Store;
 use coordinator::state_machine::{CoordinatorAppend, CoordinatorStateMachine};
 pub use driver::{CoordinatorDriver, PARTITION_STATES};
 use engine::append::AppendOrigin;
-use groups::GroupCoordinator;
+use node::TopicIdPartition;
 use protocol::batch::Compression;
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
-use transactions::Transactions;
 
-use crate::partition::result_collector::ResultCollector;
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
-use crate::shard::services::PerShardService;
-use crate::shard_requests::split_by_shard::PartitionsByShard;
+use groups::GroupCoordinator;
+use transactions::Transactions;
 
 /// The state machine's response, or the error that kept the request from reaching it.
 pub type CoordinatorResult<C> = Result<<C as CoordinatorStateMachine>::Response, ErrorCode>;

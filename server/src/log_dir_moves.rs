@@ -25,12 +25,12 @@ use ring::LowPriorityThreadPool;
 use ring::event::LocalNotify;
 pub use start_move::{LogDirMovesShardRequest, RequestedLogDirMove};
 
-use crate::directories::PartitionCheckpointOffsets;
-use crate::node::SharedNodeState;
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::Shard;
-use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
-use crate::shard::services::PerShardService;
+use broker::partition::Partition;
+use broker::shard::Shard;
+use broker::shard::role_change_hooks::ReplicaRoleChangeListener;
+use broker::shard::services::PerShardService;
+use node::directories::PartitionCheckpointOffsets;
+use node::{SharedNodeState, TopicIdPartition};
 
 /// The moves of one shard.
 #[derive(Default)]

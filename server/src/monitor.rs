@@ -33,31 +33,30 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, SystemTime};
 
+use broker::shard::ShardId;
+use broker::shard::messaging::ShardMessage;
+pub use broker_state::{BrokerLifecycleState, NodeNotReadyReason};
 use config::ServerConfig;
 use config::describe::BrokerConfigDescriber;
 use config::topic_log::topic_settings;
-use controller::MetadataImage;
-use protocol::ids::BrokerId;
-use ring::mailbox::MailboxSender;
-use ring::{KernelIoInterfaceKind, RuntimeHeartbeat};
-use security::tls::TlsServerContext;
-
-use crate::directories::LogDirectories;
-use crate::directories::load_progress::LogLoadCounters;
-pub use crate::directories::load_progress::StartupLogLoadProgress;
-pub use crate::metrics::{NodeTrafficTotals, TopicTrafficTotals};
-use crate::node::SharedNodeState;
-pub use crate::node::console_tickets::{ConsoleTicket, ConsoleTickets};
-use crate::node::kraft_controller_status::KraftControllerStatus;
-use crate::shard::ShardId;
-use crate::shard::messaging::ShardMessage;
-pub use broker_state::{BrokerLifecycleState, NodeNotReadyReason};
 pub use console_listener::{
     WebConsoleClusterMode, WebConsoleKafkaListener, WebConsoleUnusableListenerError,
 };
+use controller::MetadataImage;
 use disk_space::DiskSpaceByLogDir;
 use leader_offsets::PeerBrokerHighWatermarkCache;
+use node::SharedNodeState;
+use node::directories::LogDirectories;
+use node::directories::load_progress::LogLoadCounters;
+pub use node::directories::load_progress::StartupLogLoadProgress;
+pub use node::metrics::{NodeTrafficTotals, TopicTrafficTotals};
+pub use node::state::console_tickets::{ConsoleTicket, ConsoleTickets};
+use node::state::kraft_controller_status::KraftControllerStatus;
+use protocol::ids::BrokerId;
 pub use restart_probes::NodeMetadataNotCurrentError;
+use ring::mailbox::MailboxSender;
+use ring::{KernelIoInterfaceKind, RuntimeHeartbeat};
+use security::tls::TlsServerContext;
 pub use shard_calls::ShardUnresponsiveError;
 pub use tiered_state::{CopyWait, TieredPartition};
 

@@ -12,18 +12,19 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::partition::Partition;
+use broker::shard::Shard;
+use broker::shard::role_change_hooks::ReplicaRoleChangeListener;
+use broker::shard::services::PerShardService;
 use controller::group_config::OffsetReset;
 use controller::image::ConfigResourceType;
 use coordinator::share::window::Rules;
-use partition::SharePartition;
+use node::TopicIdPartition;
+use node::state::integer_hash_map::TrustedKeyMap;
+use node::state::share_sessions::{ConnectionId, Session};
 use protocol::error::ErrorCode;
 
-use crate::node::integer_hash_map::TrustedKeyMap;
-use crate::node::share_sessions::{ConnectionId, Session};
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::Shard;
-use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
-use crate::shard::services::PerShardService;
+use partition::SharePartition;
 
 /// The settings of a share group. Each request brings the current ones.
 #[derive(Clone, Copy)]

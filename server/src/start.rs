@@ -31,26 +31,25 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
+use broker::listeners::accept::BoundListener;
+use broker::shard::Shard;
+use broker::transport::reload_stores;
+use cluster::metadata::bootstrap_credentials::BootstrapScramCredentials;
+use cluster::metadata::store::MetadataStore;
 use config::ServerConfig;
+use node::SharedNodeState;
+use node::state::kraft_status::KraftBrokerStatus;
+use node::state::remote_logs::RemoteLogs;
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use ring::signal::TerminationSignal;
+use zk_mode::join_cluster::{JoinClusterError, OwnZkSessionAndRegistration};
+use zk_mode::migration;
 
-use crate::listeners::accept::BoundListener;
-use crate::listeners::reconfigure;
 use crate::maintenance::{checkpoints, cleaner, directory_presence, full_disks, verify_segments};
-use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
-use crate::metadata::store::MetadataStore;
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
-use crate::node::SharedNodeState;
-use crate::node::kraft_status::KraftBrokerStatus;
-use crate::node::remote_logs::RemoteLogs;
-use crate::shard::Shard;
 use crate::start::kraft_broker::KraftThreadHandles;
 use crate::start::load_logs::ShardAssignedLog;
-use crate::stop;
-use crate::transport::reload_stores;
-use crate::zk::join_cluster::{JoinClusterError, OwnZkSessionAndRegistration};
-use crate::zk::migration;
+use crate::{reconfigure_listeners, stop};
 
 pub use errors::BrokerStartOrRunError;
 pub use process_setup::prepare_process;
@@ -146,7 +145,7 @@ async fn run_node(
     full_disks::start(&shard.node.directories);
     verify_segments::start(&shard.node);
     if shard.node.metadata_mode.has_other_brokers() {
-        ring::spawn(crate::inter_broker::endpoint::prefetch_forever(
+        ring::spawn(broker::inter_broker::endpoint::prefetch_forever(
             shard.clone(),
         ));
     }
@@ -162,7 +161,7 @@ async fn run_node(
             Some(kraft) => kraft_broker::follow_and_unfence(shard, &kraft).await,
             None => {}
         }
-        reconfigure::start(shard, listeners);
+        reconfigure_listeners::start(shard, listeners);
         ring::spawn(reload_stores::reload_forever(shard.clone()));
         monitor.set_state(BrokerLifecycleState::Running);
         tracing::info!(

@@ -7,29 +7,28 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::connection::registry::ConnectionRegistry;
+use broker::shard::Shard;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard_requests::fetch_wakeups::FetchWakeups;
+use cluster::inter_broker::controller_client::controlled_shutdown;
+use cluster::kraft::lifecycle;
+use cluster::kraft::observer::SharedKraftMetadataLogCopy;
+use cluster::metadata::change::{MetadataChangeQueue, MetadataChangeShardRequest};
 use controller::MetadataRecordsAndResponse;
 use controller::standalone_bootstrap::{self, RegisteredBrokerState};
 use engine::ClosedLogCheckpoint;
 use engine::log::Log;
+use node::directories::PartitionCheckpointOffsets;
+use node::state::kraft_status::KraftBrokerStatus;
+use node::state::metadata_mode::ZkBrokerStatus;
 use protocol::ids::{BrokerEpoch, Offset};
 use ring::DiskCallKind;
 use ring::event::{FirstFinishedFutureOutput, first_of};
 
-use crate::connection::registry::ConnectionRegistry;
 use crate::coordination;
-use crate::directories::PartitionCheckpointOffsets;
-use crate::inter_broker::controller_client::controlled_shutdown;
-use crate::kraft::lifecycle;
-use crate::kraft::observer::SharedKraftMetadataLogCopy;
 use crate::log_dir_moves::LogDirMoves;
-use crate::metadata::change::{MetadataChangeQueue, MetadataChangeShardRequest};
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
-use crate::node::kraft_status::KraftBrokerStatus;
-use crate::node::metadata_mode::ZkBrokerStatus;
-use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard_requests::fetch_wakeups::FetchWakeups;
-use crate::zk;
 use pause_appends::PauseAppendsShardRequest;
 
 /// The time allowed to complete requests in progress.
@@ -206,7 +205,7 @@ pub async fn stop_node(
             "could not write the clean-shutdown marker; the next start recovers the logs"
         );
     }
-    zk::leave(shard).await;
+    zk_mode::leave(shard).await;
 }
 
 /// Hands the leaderships over, with the help of a broker or, during a migration, of a KRaft controller.
@@ -220,9 +219,9 @@ async fn leave_zk_cluster(shard: &Rc<Shard>, member: &ZkBrokerStatus) {
             .await;
     }
     let handing_over = controlled_shutdown::hand_over(shard);
-    if !zk::migration::leave_quorum(shard).await
+    if !zk_mode::migration::leave_quorum(shard).await
         && let FirstFinishedFutureOutput::B(()) =
-            first_of(handing_over, zk::wrong_zookeeper(shard)).await
+            first_of(handing_over, zk_mode::wrong_zookeeper(shard)).await
     {
         tracing::warn!(
             "stopping without handing leaderships over, which needs the right ZooKeeper"

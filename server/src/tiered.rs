@@ -24,22 +24,23 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use broker::inter_broker::broker_connection::BrokerConnectionError;
+use broker::inter_broker::peers::{PeerError, Peers};
+use broker::partition::Partition;
+use broker::shard::role_change_hooks::ReplicaRoleChangeListener;
+use broker::shard::services::PerShardService;
+use broker::shard::task_lock::ShardLocalAsyncMutex;
+use broker::shard::{METADATA_SHARD, Shard};
 use config::TieringConfig;
+use logging::rate_limit::LineLimit;
+use logging::repeated;
+use node::TopicIdPartition;
+use node::state::remote_logs::{Failure, RemoteLogs, Status};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Offset};
 use ring::event::LocalNotify;
 use tiering::{Index, Segment};
 
-use crate::coordination::broker_connections::{PeerError, Peers};
-use crate::inter_broker::broker_connection::BrokerConnectionError;
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::repeated;
-use crate::node::remote_logs::{Failure, RemoteLogs, Status};
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
-use crate::shard::services::PerShardService;
-use crate::shard::task_lock::ShardLocalAsyncMutex;
-use crate::shard::{METADATA_SHARD, Shard};
 use queue::Queue;
 
 /// The state of one shard.

@@ -83,7 +83,7 @@ pub struct ContainerEntryPointOptions {
 
 pub fn run(options: &ContainerEntryPointOptions) -> ExitCode {
     try_run(options).unwrap_or_else(|error| {
-        note!("chiplog: {}", server::logging::text::one_line(&error));
+        note!("chiplog: {}", logging::text::one_line(&error));
         ExitCode::from(2)
     })
 }
@@ -176,7 +176,7 @@ fn list_origins(settings: &ContainerNodeSettings, out: &mut dyn Write) -> ToolRe
     let overrides = settings.overrides().into_iter();
     lines.extend(overrides.map(|it| format!("{} ({})", it.key, it.origin)));
     for line in lines {
-        writeln!(out, "{}", server::logging::text::one_line(&line))?;
+        writeln!(out, "{}", logging::text::one_line(&line))?;
     }
     Ok(())
 }

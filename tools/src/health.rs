@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
-use server::logging::text::one_line;
+use logging::text::one_line;
 
 use crate::connection_options::ToolConnectionOptions;
 use crate::tool_error::{ToolError, ToolResult};

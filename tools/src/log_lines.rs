@@ -10,8 +10,8 @@ use std::fmt::{self, Write as _};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use config::LogLineFormat;
-use server::logging::text::one_line;
-use server::logging::{levels, output, repeated};
+use logging::text::one_line;
+use logging::{levels, output, repeated};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::{FormatEvent, FormatFields, Writer};

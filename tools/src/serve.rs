@@ -102,7 +102,7 @@ pub fn run_node(
     }
     let ended = web::serve_node(config, credentials, monitor)
         .inspect_err(|error| tracing::error!("the node ended: {error}"));
-    server::logging::output::flush();
+    logging::output::flush();
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -28,8 +28,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use config::ServerConfig;
-use server::logging::rate_limit::LineLimit;
-use server::logging::text::Quoted;
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 use server::monitor::NodeHealthAndMetricsSource;
 
 use cluster::{WebConsoleSessionKafkaClient, WebConsoleTlsContextCache};

@@ -5,8 +5,8 @@ use std::fmt::{self, Display};
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
+use logging::text::Quoted;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Visitor};
-use server::logging::text::Quoted;
 
 use crate::error::{WebConsoleApiError, WebConsoleApiResult, bad_request};
 

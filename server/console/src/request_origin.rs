@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use http::uri::Authority;
 use http::{HeaderMap, Method, Version, header};
-use server::logging::text::Quoted;
+use logging::text::Quoted;
 
 use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult, bad_request};
 use crate::{WebConsoleConnectionAddresses, WebConsoleHttpRequest};

@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 
 use formats::framing::SchemaId;
 use formats::schema::{PARSE_STACK_BYTES, Schema};
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 use security::http_service::HttpService;
-use server::logging::rate_limit::LineLimit;
-use server::logging::text::Quoted;
 
 use load::{LoadError, LoadedSchema};
 

@@ -6,22 +6,21 @@
 use std::rc::Rc;
 use std::time::Instant;
 
+use broker::partition::result_collector::ResultCollector;
+use broker::shard::Shard;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard_requests::split_by_shard::PartitionsByShard;
 use bytes::Bytes;
 use coordinator::state_machine::ProducerIdAndEpoch;
 use coordinator::transaction::TransactionVersion;
 use engine::append::AppendOrigin;
+use node::{TopicIdPartition, clock};
 use protocol::batch::control::{EndTransactionMarker, TransactionResult};
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
 
-use crate::clock;
 use crate::coordination::ShardCoordinators;
 use crate::coordination::driver::on_replicated;
-use crate::partition::TopicIdPartition;
-use crate::partition::result_collector::ResultCollector;
-use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The end of a producer's transaction.
 #[derive(Clone, Copy, Debug)]

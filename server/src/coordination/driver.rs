@@ -15,6 +15,9 @@ use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use broker::partition::result_collector::ResultCollector;
+use broker::partition::{Acks, AppendOutcome, DelayedProduce, Partition};
+use broker::shard::Shard;
 use coordinator::state_machine::{
     CoordinatorAction, CoordinatorAppend, CoordinatorRequestId, CoordinatorWriteId,
     ProducerIdAndEpoch,
@@ -22,6 +25,8 @@ use coordinator::state_machine::{
 use coordinator::time::{CoordinatorMonotonicMs, CoordinatorTime};
 use engine::TopicPartition;
 use engine::append::AppendOrigin;
+use logging::rate_limit::LineLimit;
+use node::clock;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
@@ -29,11 +34,6 @@ use ring::event::{LocalNotify, first_of};
 
 use super::encode_batch::batch_of;
 use super::{CoordinatorResult, HostedCoordinatorStateMachine, load};
-use crate::clock;
-use crate::logging::rate_limit::LineLimit;
-use crate::partition::result_collector::ResultCollector;
-use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition};
-use crate::shard::Shard;
 
 /// The states of a coordinator's partition, as metrics name them.
 pub const PARTITION_STATES: [&str; 3] = ["loading", "active", "failed"];

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 
+use broker::shard::Shard;
 use controller::MetadataImage;
 use controller::image::{ConfigResourceType, GROUP_VERSION, METADATA_VERSION, TopicImage};
 use coordinator::group::cluster::{Cluster, Timing, Topic, TopicSnapshot, topic_hash};
@@ -16,7 +17,6 @@ use protocol::ids::{BrokerId, TimestampMs, Uuid};
 use protocol::topic_name::CONSUMER_OFFSETS;
 
 use super::encode_batch::builder_of;
-use crate::shard::Shard;
 
 /// The level 4.0-IV0 of `metadata.version`.
 const KAFKA_4_LEVEL: i16 = 22;

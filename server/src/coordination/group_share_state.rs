@@ -3,16 +3,16 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::shard::STEPS_MAX;
 use coordinator::group::GroupCoordinator;
 use coordinator::group::request::Refusal;
 use coordinator::group::share::{Failures, StateChange};
 use coordinator::share::state::{Key, Operation, Request};
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 use protocol::ids::PartitionIndex;
 
 use super::{CoordinatorDriver, share_state};
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::shard::STEPS_MAX;
 
 pub async fn change(
     driver: Rc<CoordinatorDriver<GroupCoordinator>>,

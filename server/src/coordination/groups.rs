@@ -2,29 +2,30 @@
 
 use std::rc::Rc;
 
+use broker::partition::Partition;
+use broker::partition::result_collector::ResultCollector;
+use broker::shard::coordinator_partition::partition_of;
+use broker::shard::{STEPS_MAX, Shard};
+use broker::transaction::ProduceTransaction;
+use broker::transactional_append::BeginTxnVerificationShardRequest;
 pub use coordinator::group::GroupCoordinator;
 use coordinator::group::consumer::{self, Assignor};
 use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use coordinator::group::{Effect, GroupCoordinatorSettings, share};
 use coordinator::transaction::TxnTopicPartition;
 use engine::append::AppendOrigin;
+use logging::rate_limit::LineLimit;
+use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::topic_name::CONSUMER_OFFSETS;
 
 use super::group_cluster::ShardCluster;
-use super::internal_topic::partition_of;
 use super::{
     CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDriversByPartition,
     HostedCoordinatorStateMachine, call_coordinator, call_coordinator_as, call_coordinators,
     transactions,
 };
 use crate::coordination::ShardCoordinators;
-use crate::coordination::transactional_append::BeginTxnVerificationShardRequest;
-use crate::logging::rate_limit::LineLimit;
-use crate::partition::result_collector::ResultCollector;
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::{STEPS_MAX, Shard};
-use crate::transaction::ProduceTransaction;
 
 impl HostedCoordinatorStateMachine for GroupCoordinator {
     const TOPIC: &'static str = CONSUMER_OFFSETS;

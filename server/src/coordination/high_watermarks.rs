@@ -4,7 +4,16 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::inter_broker::broker_connection::error_of;
+use broker::inter_broker::peers::Peers;
+use broker::shard::Shard;
+use broker::shard_requests::fetch_records::FetchIsolation;
+use broker::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
+use broker::shard_requests::remote_reads::search::Deadline;
+use broker::shard_requests::split_by_shard::PartitionsByShard;
 use engine::ListOffsetsQuery;
+use logging::rate_limit::LineLimit;
+use node::TopicIdPartition;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
@@ -13,15 +22,6 @@ use protocol::messages::list_offsets::{
 };
 
 use super::internal_topic::leader_of;
-use crate::coordination::broker_connections::Peers;
-use crate::inter_broker::broker_connection::error_of;
-use crate::logging::rate_limit::LineLimit;
-use crate::partition::TopicIdPartition;
-use crate::shard::Shard;
-use crate::shard_requests::fetch_records::FetchIsolation;
-use crate::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
-use crate::shard_requests::remote_reads::search::Deadline;
-use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The timestamp in ListOffsets that stands for the high watermark.
 const LATEST: i64 = -1;

@@ -2,16 +2,14 @@
 
 use std::rc::Rc;
 
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::inter_broker::forwarding::auto_topic_creation;
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::topics::CommitOrValidate;
 use controller::topics::internal::new_topic;
+use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
-
-use crate::inter_broker::forwarding::auto_topic_creation;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::partition::TopicIdPartition;
-pub use crate::shard::coordinator_partition::partition_of;
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// Returns the broker that leads a partition of any topic. A standalone node leads all.
 pub fn leader_of(

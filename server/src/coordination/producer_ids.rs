@@ -9,13 +9,12 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;
 
+use broker::shard::services::PerShardService;
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::inter_broker::controller_client::allocate_producer_ids::NextKraftProducerIdShardRequest;
+use cluster::metadata::change::MetadataChangeShardRequest;
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
-
-use crate::inter_broker::controller_client::allocate_producer_ids::NextKraftProducerIdShardRequest;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::shard::services::PerShardService;
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// The unused ids of the shard's block.
 #[derive(Default)]

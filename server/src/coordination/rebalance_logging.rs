@@ -5,9 +5,8 @@ use std::mem::discriminant;
 use coordinator::group::logged_events::{
     GroupRebalanceLogMessage, RebalanceCauseKind, RebalanceEvent,
 };
-
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 
 /// A group that cannot become stable rebalances as fast as its members rejoin.
 static LINES: LineLimit = LineLimit::new(1000, 10);

@@ -8,6 +8,10 @@ use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::rc::Rc;
 
+use broker::inter_broker::broker_connection::error_of;
+use broker::inter_broker::peers::{PeerError, Peers};
+use broker::shard::Shard;
+use broker::transaction::{ProduceTransaction, Verification};
 use config::request_versions::ADD_PARTITIONS_TO_TXN;
 use coordinator::transaction::TxnTopicPartition;
 use protocol::api::ApiKey;
@@ -20,11 +24,6 @@ use protocol::messages::add_partitions_to_txn::{
 use ring::event::OneshotSender;
 
 use super::ShardCoordinators;
-use super::broker_connections::PeerError;
-use crate::coordination::broker_connections::Peers;
-use crate::inter_broker::broker_connection::error_of;
-use crate::shard::Shard;
-use crate::transaction::{ProduceTransaction, Verification};
 
 /// The transactions of one request.
 const TRANSACTIONS_MAX: usize = 256;

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use broker::inter_broker::peers::Peers;
+use broker::shard::Shard;
 use config::request_versions::WRITE_TXN_MARKERS;
 use coordinator::transaction::{TxnMarkersToWrite, TxnTopicPartition};
+use logging::rate_limit::LineLimit;
 use protocol::api::ApiKey;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
@@ -15,9 +18,6 @@ use protocol::messages::write_txn_markers::{
 
 use super::append_markers::{self, TxnMarker};
 use super::internal_topic::leader_of;
-use crate::coordination::broker_connections::Peers;
-use crate::logging::rate_limit::LineLimit;
-use crate::shard::Shard;
 
 /// Writes markers. Returns the error code of each partition, in any order.
 pub async fn write_markers(

@@ -11,13 +11,16 @@ use protocol::error::ErrorCode;
 use protocol::topic_name::SHARE_GROUP_STATE;
 pub(super) use remote::Queues;
 
-use super::internal_topic::{ensure, leader_of, partition_of};
+use broker::partition::Partition;
+use broker::shard::Shard;
+use broker::shard::coordinator_partition::partition_of;
+use node::TopicIdPartition;
+
 use super::{
     CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDriversByPartition,
     HostedCoordinatorStateMachine, ShardCoordinators, call_coordinators,
 };
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::Shard;
+use crate::coordination::internal_topic::{ensure, leader_of};
 
 /// How long a request is repeated. That outlasts an election, and ends before a client's request times out.
 const RETRY_WITHIN: Duration = Duration::from_secs(15);

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use broker::partition::OpenPartitionArgs;
+use broker::shard::messaging::ShardOutbox;
+use broker::shard::services::PerShardServiceRegistry;
+use broker::shard::{METADATA_SHARD, ShardId};
 use config::ServerConfig;
 use controller::image::PartitionImage as Assignment;
 use controller::record::{PartitionRecord, TopicRecord};
@@ -15,6 +19,9 @@ use coordinator::transaction::{
     TransactionVersion, TxnMarkerWriteAttemptId, TxnMarkersToWrite, TxnTopicPartition,
 };
 use engine::TopicPartition;
+use node::SharedNodeState;
+use node::directories::StandaloneLogDirOpener;
+use node::state::metadata_mode::{MetadataMode, ZkBrokerStatus, unassigned_partition};
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, ProducerEpoch, ProducerId, Uuid};
 use protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
@@ -27,13 +34,6 @@ use protocol::messages::txn_offset_commit::{
 
 use super::append_markers::TxnMarker;
 use super::*;
-use crate::directories::StandaloneLogDirOpener;
-use crate::node::SharedNodeState;
-use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus, unassigned_partition};
-use crate::partition::OpenPartitionArgs;
-use crate::shard::messaging::ShardOutbox;
-use crate::shard::services::PerShardServiceRegistry;
-use crate::shard::{METADATA_SHARD, ShardId};
 
 const ME: BrokerId = BrokerId(0);
 const OTHER: BrokerId = BrokerId(1);

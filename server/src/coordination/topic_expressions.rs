@@ -5,13 +5,13 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::shard::{STEPS_MAX, Shard};
 use coordinator::group::consumer::Resolution;
 use coordinator::group::request::GroupCoordinatorRequest;
 use security::re2_pattern::whole as compile;
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
-use crate::shard::{STEPS_MAX, Shard};
 
 /// The reason why an expression cannot be used.
 pub async fn check(text: String) -> Result<(), String> {

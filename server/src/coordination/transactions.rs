@@ -4,6 +4,10 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use broker::partition::Partition;
+use broker::shard::Shard;
+use broker::shard::coordinator_partition::partition_of;
+use broker::transaction::{ProduceTransaction, Verification};
 use controller::image::TRANSACTION_VERSION;
 use coordinator::state_machine::CoordinatorAppend;
 pub use coordinator::transaction::TransactionCoordinator as Transactions;
@@ -12,22 +16,20 @@ use coordinator::transaction::{
     TxnCoordinatorSettings, TxnTopicPartition, starts_transaction,
 };
 use engine::append::AppendOrigin;
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
+use node::TopicIdPartition;
 use protocol::batch::Compression;
 use protocol::error::ErrorCode;
 use protocol::topic_name::TRANSACTION_STATE;
 
-use super::internal_topic::{leader_of, partition_of};
 use super::{
     CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDriversByPartition,
     HostedCoordinatorStateMachine, ShardCoordinators, call_coordinator, call_coordinators,
     remote_verification, send_markers,
 };
+use crate::coordination::internal_topic::leader_of;
 use crate::coordination::producer_ids::ProducerIdManager;
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::Shard;
-use crate::transaction::{ProduceTransaction, Verification};
 
 impl HostedCoordinatorStateMachine for Transactions {
     const TOPIC: &'static str = TRANSACTION_STATE;

@@ -12,6 +12,11 @@
 //!
 //! A row with `forwarded` is served by the KRaft controller if the broker has one (`forward`).
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::handlers::{
+    ApiDispatchTableEntry, KraftControllerForwarding, RequestMemoryEstimationMethod,
+    RequestOrdering,
+};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::messages::alter_configs::in_frame::AlterConfigsRequest;
@@ -26,13 +31,8 @@ use protocol::messages::list_offsets::in_frame::ListOffsetsRequest;
 use protocol::messages::metadata::in_frame::MetadataRequest;
 use protocol::messages::offset_for_leader_epoch::in_frame::OffsetForLeaderEpochRequest;
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::{
     cluster, configs, error_responses, groups, records, security, share, topics, transactions,
-};
-use crate::handlers::{
-    ApiDispatchTableEntry, KraftControllerForwarding, RequestMemoryEstimationMethod,
-    RequestOrdering,
 };
 
 /// Wraps a handler in the access of its row.
@@ -85,8 +85,8 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
     Some(match key {
         // API => handler, order, access, and the request if its arrays stay in the frame.
         // Records.
-        ApiKey::Produce => records::produce::API,
-        ApiKey::Fetch => records::fetch::API,
+        ApiKey::Produce => broker::produce::API,
+        ApiKey::Fetch => broker::fetch::API,
         ApiKey::ListOffsets => api!(
             records::list_offsets::handle,
             ReadsLogs,

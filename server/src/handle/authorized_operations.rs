@@ -1,10 +1,9 @@
 //! The operations that a client is authorized for, as bit fields in responses (KIP-430). Without an
 //! authorizer these are all operations of the resource.
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use controller::MetadataImage;
 use controller::acls::ResourceType;
-
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 
 /// The value if the authorized operations were not requested.
 pub const NOT_REQUESTED: i32 = i32::MIN;

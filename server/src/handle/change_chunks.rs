@@ -7,11 +7,11 @@
 
 use std::hash::Hash;
 
+use broker::partition_walker::yield_between_steps;
+use broker::shard::STEPS_MAX;
 use protocol::wire::{LazilyDecodedWireArray, WireArrayElementIter};
 
 use super::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
-use super::partition_walker::yield_between_steps;
-use crate::shard::STEPS_MAX;
 
 /// The chunks of a request; `T` is a change.
 pub struct AdminRequestChunkIterator<'a, T> {

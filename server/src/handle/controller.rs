@@ -4,6 +4,14 @@ mod brokers;
 mod quorum;
 mod voters;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::connection::authentication::stale_login::{NOT_CAUGHT_UP, forms_quorum, is_open};
+use broker::handlers::{
+    ApiDispatchTableEntry, KraftControllerForwarding, RequestMemoryEstimationMethod,
+    RequestOrdering,
+};
+use broker::shard::Shard;
+use cluster::kraft::voter::KraftVoterHandle;
 use controller::image::METADATA_VERSION;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
@@ -12,14 +20,6 @@ use security::principal::KafkaPrincipal;
 use super::apis::authorized;
 use super::enabled_apis::is_forwarded;
 use super::error_responses;
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::connection::authentication::stale_login::{NOT_CAUGHT_UP, forms_quorum, is_open};
-use crate::handlers::{
-    ApiDispatchTableEntry, KraftControllerForwarding, RequestMemoryEstimationMethod,
-    RequestOrdering,
-};
-use crate::kraft::voter::KraftVoterHandle;
-use crate::shard::Shard;
 
 /// Returns the row of an API that a controller serves with a handler of its own.
 pub fn own_api(key: ApiKey) -> Option<ApiDispatchTableEntry> {

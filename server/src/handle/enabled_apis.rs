@@ -1,13 +1,13 @@
 //! Which APIs of the table a node serves in its mode, and in which versions.
 
+use broker::handlers::{ApiDispatchTableEntry, KraftControllerForwarding};
+use node::SharedNodeState;
 use protocol::api::{API_TABLE, ApiKey, ApiSpec};
 use protocol::messages::api_versions::ApiVersion;
 
 use crate::handle::apis::api;
 use crate::handle::cluster::api_versions;
 use crate::handle::controller;
-use crate::handlers::{ApiDispatchTableEntry, KraftControllerForwarding};
-use crate::node::SharedNodeState;
 
 /// The row of an API that any kind of node serves.
 pub fn of_any_node(key: ApiKey) -> Option<ApiDispatchTableEntry> {

@@ -6,11 +6,10 @@
 
 use std::collections::BTreeSet;
 
+use broker::request::{ApiRequest, RequestOutcome};
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use protocol::messages;
-
-use crate::request::{ApiRequest, RequestOutcome};
 
 /// Defines a function for each API whose response is one error code, with these other fields.
 macro_rules! top_level_errors {

@@ -8,21 +8,21 @@
 
 use std::time::Duration;
 
+use broker::handlers::{ErrorResponseFn, RequestOrdering};
+use broker::inter_broker::broker_connection::BrokerConnectionError;
+use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use broker::shard::Shard;
 use bytes::Bytes;
+use cluster::inter_broker::forwarding::envelope::EnvelopedClientRequest;
+use cluster::inter_broker::forwarding::{ForwardedRequestEffect, ForwardingError};
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
+use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::{AnyResponse, ApiKey};
 use protocol::error::ErrorCode;
 use protocol::wire::{DecodeError, WireDecoder, WireEncoder};
 
 use crate::handle::apis;
-use crate::handlers::{ErrorResponseFn, RequestOrdering};
-use crate::inter_broker::broker_connection::BrokerConnectionError;
-use crate::inter_broker::forwarding::envelope::EnvelopedClientRequest;
-use crate::inter_broker::forwarding::{ForwardedRequestEffect, ForwardingError};
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::node::kraft_status::KraftBrokerStatus;
-use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
-use crate::shard::Shard;
 
 /// Larger responses are decoded and encoded on a computing thread.
 const RESPONSE_BYTES_ON_SHARD_MAX: usize = 64 * 1024;

@@ -2,8 +2,6 @@
 
 pub(crate) mod delete_records;
 pub(crate) mod describe_producers;
-pub(crate) mod fetch;
 pub(crate) mod list_offsets;
 pub(crate) mod list_offsets_v0;
 pub(crate) mod offset_for_leader_epoch;
-pub(crate) mod produce;

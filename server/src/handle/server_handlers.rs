@@ -5,7 +5,15 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::handlers::{ApiDispatchTableEntry, ErrorResponseFn, Handlers, RunningRequestHandler};
+use broker::request::ApiRequest;
+use broker::shard::Shard;
+use broker::transaction::{ProduceTransaction, Verification};
+use cluster::kraft::voter::KraftVoterHandle;
 use coordinator::transaction::TxnTopicPartition;
+use node::SharedNodeState;
+use node::state::kraft_status::KraftBrokerStatus;
+use node::state::share_sessions::ConnectionId;
 use protocol::api::ApiKey;
 use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use security::principal::KafkaPrincipal;
@@ -13,14 +21,6 @@ use security::principal::KafkaPrincipal;
 use crate::coordination::transactions;
 use crate::handle::cluster::api_versions;
 use crate::handle::{controller, enabled_apis, forward};
-use crate::handlers::{ApiDispatchTableEntry, ErrorResponseFn, Handlers, RunningRequestHandler};
-use crate::kraft::voter::KraftVoterHandle;
-use crate::node::SharedNodeState;
-use crate::node::kraft_status::KraftBrokerStatus;
-use crate::node::share_sessions::ConnectionId;
-use crate::request::ApiRequest;
-use crate::shard::Shard;
-use crate::transaction::{ProduceTransaction, Verification};
 
 pub struct ServerHandlers;
 

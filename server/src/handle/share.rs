@@ -8,21 +8,21 @@ use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::ApiRequest;
+use broker::shard::Shard;
+use broker::shard_requests::split_by_shard::PartitionsByShard;
 use controller::image::SHARE_VERSION;
 use coordinator::share::state::Refusal;
 use coordinator::share::window::{Ack, AckType};
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
+use node::TopicIdPartition;
+use node::state::AdvertisedBrokerAddress;
+use node::state::share_sessions::{FINAL_EPOCH, PARTITIONS_MAX, Session};
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::node::AdvertisedBrokerAddress;
-use crate::node::share_sessions::{FINAL_EPOCH, PARTITIONS_MAX, Session};
-use crate::partition::TopicIdPartition;
-use crate::request::ApiRequest;
-use crate::shard::Shard;
-use crate::shard_requests::split_by_shard::PartitionsByShard;
 use crate::share::acknowledge::Acknowledge;
 use crate::share::{Settings, close_sessions};
 

@@ -11,22 +11,22 @@ use std::rc::Rc;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use broker::partition::FilesGuard;
+use broker::shard::Shard;
 use engine::append::AppendError;
 use engine::log::Log;
 use engine::{
     FutureLogChunk, FutureLogCopyError, FutureLogSwapError, LogReadError, LogReadRange,
     PlannedReadForFutureLogCopy, PlannedTieredStart, ReadyOrPendingLogRead, TopicPartition,
 };
+use node::clock;
 use protocol::ids::Offset;
 use ring::DiskCallKind;
 use ring::rate_limiter::RateLimiter;
 
 use super::record_directory::{assign, settle_assignment};
 use super::{LogDirMove, permit};
-use crate::clock;
 use crate::log_dir_moves::LogDirMoves;
-use crate::partition::FilesGuard;
-use crate::shard::Shard;
 use error::LogDirMoveError;
 
 /// If a step copies no more than this, the rest can be copied while writers wait.

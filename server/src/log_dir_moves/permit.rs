@@ -3,10 +3,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::shard::Shard;
 use ring::event::first_of;
 
 use crate::log_dir_moves::LogDirMoves;
-use crate::shard::Shard;
 
 /// How often a waiting move checks for a slot that another shard has released.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);

@@ -4,14 +4,14 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::metadata::assign_directories::{is_withheld, report_directories};
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::{ApiError, replica_directories};
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 
 use super::{LogDirMove, LogDirMoves};
-use crate::metadata::assign_directories::{is_withheld, report_directories};
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// How often a KRaft broker looks for its assignment in the image, and for how long.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);

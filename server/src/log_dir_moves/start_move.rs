@@ -5,15 +5,16 @@
 
 use std::rc::Rc;
 
+use broker::partition::Partition;
+use broker::shard::Shard;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use cluster::metadata::assign_directories::is_withheld;
+use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use ring::DiskCallKind;
 
 use crate::log_dir_moves::LogDirMoves;
-use crate::metadata::assign_directories::is_withheld;
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// A partition and its requested directory.
 pub struct RequestedLogDirMove {

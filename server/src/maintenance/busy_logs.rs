@@ -6,14 +6,14 @@ use std::rc::Rc;
 use std::sync::Once;
 use std::time::Duration;
 
+use broker::partition::Partition;
+use broker::shard::Shard;
 use engine::DiskSpace;
 use engine::log::Log;
+use node::clock;
 use ring::{DiskCallKind, MountedFileSystem};
 
 use super::retention::by_disk;
-use crate::clock;
-use crate::partition::Partition;
-use crate::shard::Shard;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 

@@ -3,20 +3,20 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use broker::shard::Shard;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::services::OptionalService;
+use cluster::metadata::change::MetadataChangeQueue;
 use engine::TopicPartition;
+use node::directories::PartitionCheckpointOffsets;
+use node::directories::disk_stalls::STALL;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
 use protocol::topic_name;
 use ring::event::{LocalNotify, first_of};
 use ring::{DiskCallKind, MountedFileSystem};
 
-use crate::directories::PartitionCheckpointOffsets;
-use crate::directories::disk_stalls::STALL;
 use crate::log_dir_moves::LogDirMoves;
-use crate::metadata::change::MetadataChangeQueue;
-use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::services::OptionalService;
 
 /// A request to the metadata shard to write the checkpoints of one log directory now. A node that stops
 /// writes them anyway.

@@ -11,18 +11,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::shard::Shard;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
 use config::ServerConfig;
 use engine::compact::{
     CleanableRange, CompactionFailureRetryability, CompactionResources, CompactionStopSignal,
     CompactionThrottler, PlannedCompactionDirtyRangeCheck,
 };
+use node::directories::disk_stalls::STALL;
+use node::{TopicIdPartition, clock};
 use ring::LowPriorityThreadPool;
-
-use crate::clock;
-use crate::directories::disk_stalls::STALL;
-use crate::partition::TopicIdPartition;
-use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// The limit of the key map of one thread, as in Kafka.
 const KEY_MAP_BYTES_MAX: usize = i32::MAX as usize;

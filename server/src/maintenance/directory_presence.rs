@@ -10,14 +10,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::shard::Shard;
 use engine::KraftBrokerRunCheckpoint;
+use logging::rate_limit::LineLimit;
+use node::directories::LogDirectories;
+use node::state::kraft_status::KraftBrokerStatus;
 use protocol::ids::Uuid;
 use ring::{DiskCallKind, MountedFileSystem};
-
-use crate::directories::LogDirectories;
-use crate::logging::rate_limit::LineLimit;
-use crate::node::kraft_status::KraftBrokerStatus;
-use crate::shard::Shard;
 
 const INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// The checks that may fail after the first one. Records that are acknowledged meanwhile may be lost.

@@ -3,9 +3,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::partition::watched;
+use broker::shard::{METADATA_SHARD, Shard, unwritable_partitions};
+
 use crate::maintenance::failed_directories;
-use crate::partition::watched;
-use crate::shard::{METADATA_SHARD, Shard, unwritable_partitions};
 
 /// How often deadlines are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);

@@ -3,9 +3,8 @@
 
 use std::rc::Rc;
 
+use broker::shard::{METADATA_SHARD, Shard};
 use controller::replica_directories;
-
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// Marks the partitions of log directories that failed since the last call. Writers get the error from the
 /// engine at once; this covers all other users. `known` is the number of failed directories at the last call.
@@ -30,7 +29,7 @@ pub fn check(shard: &Rc<Shard>, known: &mut usize) {
     }
     if let Some(reason) = directories.fatal_failure() {
         tracing::error!("[KafkaServer id={}] ends: {reason}", shard.node.broker_id.0);
-        crate::logging::output::flush();
+        logging::output::flush();
         std::process::exit(1);
     }
     let Some(status) = shard.node.kraft_broker() else {

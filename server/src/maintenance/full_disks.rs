@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::reserves::space;
+use node::directories::LogDirectories;
 use protocol::ids::Uuid;
 use ring::{DiskCallKind, MountedFileSystem};
-
-use crate::directories::LogDirectories;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 

@@ -3,8 +3,8 @@
 
 use std::rc::Rc;
 
-use crate::clock;
-use crate::shard::Shard;
+use broker::shard::Shard;
+use node::clock;
 
 /// Runs until the node stops.
 pub async fn expire_producers_forever(shard: Rc<Shard>) {

@@ -6,12 +6,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::shard::Shard;
+use broker::shard::partition_lifecycle::MissingLogReason;
+use cluster::metadata::assign_directories::{report_directories, unreported_directory};
 use engine::{LogOpenError, TopicPartition};
-
-use crate::metadata::assign_directories::{report_directories, unreported_directory};
-use crate::partition::TopicIdPartition;
-use crate::shard::Shard;
-use crate::shard::partition_lifecycle::MissingLogReason;
+use node::TopicIdPartition;
 
 /// The pause between two rounds.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -5,11 +5,11 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use broker::partition::Partition;
+use broker::shard::{METADATA_SHARD, Shard};
 use ring::MountedFileSystem;
 
 use super::checkpoints::WriteCheckpointsShardRequest;
-use crate::partition::Partition;
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// Runs until the node stops.
 pub async fn enforce_forever(shard: Rc<Shard>) {

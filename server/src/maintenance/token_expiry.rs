@@ -3,11 +3,10 @@
 
 use std::rc::Rc;
 
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::delegation_tokens::remove_expired;
-
-use crate::clock;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::shard::{METADATA_SHARD, Shard};
+use node::clock;
 
 /// Runs on the metadata shard until the node stops, if it has tokens.
 pub async fn remove_tokens_forever(shard: Rc<Shard>) {

@@ -11,11 +11,10 @@ use std::time::{Duration, Instant};
 
 use engine::LogDirectoryHealth;
 use engine::verify::{Segment, closed};
+use logging::rate_limit::LineLimit;
+use node::SharedNodeState;
+use node::entropy::random_u64;
 use ring::rate_limiter::RateLimiter;
-
-use crate::entropy::random_u64;
-use crate::logging::rate_limit::LineLimit;
-use crate::node::SharedNodeState;
 
 /// How soon a damaged segment that was deleted is no longer counted.
 const RECOUNT_INTERVAL: Duration = Duration::from_secs(10);

@@ -8,13 +8,13 @@ use controller::MetadataImage;
 use controller::zk_control::ControllerPartitionCounts;
 use metrics::RecentAndTotalDurations;
 use metrics::{MetricSamplesOfScrape, MetricSeries};
+use node::SharedNodeState;
+use node::state::kraft_status::KraftBrokerStatus;
+use node::state::metadata_mode::MetadataMode;
 use protocol::ids::BrokerId;
+use zk_mode::ZkClientStatistics;
 
 use super::hosted_replicas::HostedReplicasForMetrics;
-use crate::node::SharedNodeState;
-use crate::node::kraft_status::KraftBrokerStatus;
-use crate::node::metadata_mode::MetadataMode;
-use crate::zk::ZkClientStatistics;
 
 /// What an image says about the whole cluster.
 #[derive(Debug, Default, PartialEq, Eq)]

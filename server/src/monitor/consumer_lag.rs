@@ -12,11 +12,11 @@ use controller::MetadataImage;
 use controller::image::TopicImage;
 use coordinator::group::summary::{GroupMemberCountAndOffsets, GroupTopicCommittedOffsets};
 use metrics::{MetricLabelValue, MetricSamplesOfScrape, MetricSeries};
+use node::SharedNodeState;
 use protocol::ids::{Offset, PartitionIndex};
 
 use super::hosted_replicas::HostedReplicasForMetrics;
 use super::leader_offsets::PeerBrokerHighWatermarkCache;
-use crate::node::SharedNodeState;
 
 /// In kafka_exporter's series, for a partition without a commit.
 const NO_COMMIT: i64 = -1;

@@ -8,15 +8,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use broker::shard::Shard;
 use config::ServerConfig;
 use engine::DiskSpace;
+use logging::rate_limit::LineLimit;
 use metrics::{MetricSamplesOfScrape, MetricSeries};
+use node::SharedNodeState;
 use ring::DiskCallKind;
 
 use super::NodeHealthAndMetricsSource;
-use crate::logging::rate_limit::LineLimit;
-use crate::node::SharedNodeState;
-use crate::shard::Shard;
 
 const MEASURE_INTERVAL: Duration = Duration::from_secs(5);
 

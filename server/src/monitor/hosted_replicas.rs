@@ -3,14 +3,13 @@
 //! The list is made on the scraping thread: a shard cannot walk its map of partitions over several turns. It also
 //! sorts the samples, and leaves out the logs of topics that no longer exist.
 
+use broker::partition::replica_metrics::ReplicaMetricsSnapshot;
 use controller::MetadataImage;
 use controller::image::{PartitionImage, TopicImage};
+use node::{SharedNodeState, TopicIdPartition};
 use protocol::ids::PartitionIndex;
 
 use super::shard_snapshot::ShardStateMetricsSnapshot;
-use crate::node::SharedNodeState;
-use crate::partition::TopicIdPartition;
-use crate::partition::replica_metrics::ReplicaMetricsSnapshot;
 
 /// A replica that the image assigns to this node.
 pub(super) struct HostedReplicaForMetrics<'a> {

@@ -6,10 +6,10 @@
 use controller::MetadataImage;
 use controller::image::PartitionImage;
 use metrics::{MetricLabelValue, MetricSamplesOfScrape, MetricSeries};
+use node::SharedNodeState;
 use protocol::ids::BrokerId;
 
 use super::hosted_replicas::HostedReplicasForMetrics;
-use crate::node::SharedNodeState;
 
 pub(super) fn add(
     samples: &mut MetricSamplesOfScrape,

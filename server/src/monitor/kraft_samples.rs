@@ -3,9 +3,8 @@
 use controller::MetadataImage;
 use controller::image::METADATA_VERSION;
 use metrics::{MetricSamplesOfScrape, MetricSeries};
-
-use crate::clock;
-use crate::node::kraft_status::KraftBrokerStatus;
+use node::clock;
+use node::state::kraft_status::KraftBrokerStatus;
 
 /// Kafka's value of an id or an offset that is not known.
 const UNKNOWN: i64 = -1;

@@ -12,13 +12,13 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use broker::inter_broker::broker_connection::BrokerConnection;
+use broker::shard::Shard;
 use controller::image::TopicImage;
+use node::metrics::turn_budget::ShardTaskYieldBudget;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
 
 use super::NodeHealthAndMetricsSource;
-use crate::inter_broker::broker_connection::BrokerConnection;
-use crate::metrics::turn_budget::ShardTaskYieldBudget;
-use crate::shard::Shard;
 
 /// Leaders are no longer asked once there has been no scrape for this long.
 const WATCHED_FOR: Duration = Duration::from_secs(15 * 60);
@@ -232,8 +232,9 @@ async fn queries_by_leader(
 
 #[cfg(test)]
 mod tests {
+    use node::state::metadata_mode::unassigned_partition;
+
     use super::*;
-    use crate::node::metadata_mode::unassigned_partition;
 
     const ID: Uuid = Uuid([1; 16]);
     const INTERVAL: Duration = Duration::from_secs(5);

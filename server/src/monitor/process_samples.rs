@@ -3,9 +3,8 @@
 use std::fs;
 use std::io;
 
+use logging::rate_limit::LineLimit;
 use metrics::{MetricSamplesOfScrape, MetricSeries};
-
-use crate::logging::rate_limit::LineLimit;
 
 /// The unit of times in `/proc`, which is part of Linux's interface.
 const TICKS_PER_SECOND: f64 = 100.0;

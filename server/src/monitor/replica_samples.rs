@@ -1,12 +1,12 @@
 //! The samples of this node's replicas: of each partition and log, of the replica manager, and of the fetchers.
 
+use broker::partition::replica_metrics::{LeaderIsrMetrics, ReplicaMetricsSnapshot};
 use config::metrics_collection::MetricsDetailLevel;
 use metrics::{MetricLabelValue, MetricSamplesOfScrape, MetricSeries};
+use node::SharedNodeState;
 
 use super::hosted_replicas::{HostedReplicaForMetrics, HostedReplicasForMetrics};
 use super::shard_snapshot::ShardStateMetricsSnapshot;
-use crate::node::SharedNodeState;
-use crate::partition::replica_metrics::{LeaderIsrMetrics, ReplicaMetricsSnapshot};
 
 /// The `clientId` of Kafka's manager of replica fetchers.
 const FETCHER_MANAGER: &str = "Replica";

@@ -3,19 +3,18 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::shard::Shard;
+use cluster::kraft::describe_voters;
 use controller::MetadataImage;
 use controller::image::PartitionImage;
 use engine::TopicPartition;
+use node::SharedNodeState;
 use protocol::ids::BrokerId;
 use replication::restart_checks::{
     BrokerInSyncReport, BrokerSafeToStopReport, PartitionStateForRestartCheck,
 };
 
 use super::{NodeHealthAndMetricsSource, NodeNotReadyReason};
-use crate::kraft::describe_voters;
-use crate::node::SharedNodeState;
-use crate::shard::Shard;
-use crate::zk;
 
 /// Why the node's metadata does not show whether it is in sync, or safe to stop.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -104,7 +103,7 @@ impl NodeHealthAndMetricsSource {
         }
         let node = self.node().ok_or(NodeNotReadyReason::Starting)?;
         if node.zk_broker().is_some() {
-            let task_of = |_| async |shard: Rc<Shard>| zk::is_disconnected(&shard);
+            let task_of = |_| async |shard: Rc<Shard>| zk_mode::is_disconnected(&shard);
             // A stalled shard is a reason for a restart, and none against it.
             let results = self.run_on_shards(task_of).unwrap_or_default();
             if results.contains(&true) {

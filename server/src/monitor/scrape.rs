@@ -6,8 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
+use broker::shard::{METADATA_SHARD, Shard};
 use config::http::HTTP_LISTENER_NAME;
+use logging::rate_limit::LineLimit;
 use metrics::{MetricSamplesOfScrape, MetricSeries};
+use node::SharedNodeState;
+use node::metrics::turn_budget::ShardTaskYieldBudget;
+use node::metrics::{self as shard_counters, ShardCountersSnapshot};
+use node::state::metadata_mode::MetadataMode;
 use ring::KernelIoInterfaceKind;
 
 use super::cluster_samples::{self, ClusterHealthCounts};
@@ -18,12 +24,6 @@ use super::{
     NodeHealthAndMetricsSource, ShardUnresponsiveError, coordinator_samples, disk_space,
     kafka_exporter_samples, kraft_samples, leader_offsets, process_samples, replica_samples,
 };
-use crate::logging::rate_limit::LineLimit;
-use crate::metrics::turn_budget::ShardTaskYieldBudget;
-use crate::metrics::{self as shard_counters, ShardCountersSnapshot};
-use crate::node::SharedNodeState;
-use crate::node::metadata_mode::MetadataMode;
-use crate::shard::{METADATA_SHARD, Shard};
 
 impl NodeHealthAndMetricsSource {
     /// Collects all series. While the shards do not run there are only those of the process and of its state.

@@ -4,9 +4,10 @@ use std::rc::Rc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use broker::shard::Shard;
+use logging::rate_limit::LineLimit;
+
 use super::{BrokerLifecycleState, NodeHealthAndMetricsSource};
-use crate::logging::rate_limit::LineLimit;
-use crate::shard::Shard;
 
 /// The time for all shards to respond. Prometheus gives a scrape 10 s by default.
 const RESPONSE_WITHIN: Duration = Duration::from_secs(5);

@@ -5,22 +5,21 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::partition::replica_metrics::ReplicaMetricsSnapshot;
+use broker::replica_fetcher::ReplicaFetcherManager;
+use broker::shard::Shard;
 use config::metrics_collection::ConsumerLagDetailLevel;
 use coordinator::group::GroupType;
 use coordinator::group::summary::GroupStateCountsAndOffsets;
 use coordinator::transaction::OpenTransactionCountAndAge;
+use node::TopicIdPartition;
+use node::metrics::turn_budget::ShardTaskYieldBudget;
+use zk_mode::{self, ZkClientStatistics};
 
 use super::share_lag::ShareProgress;
-use crate::coordination::HostedCoordinatorStateMachine;
 use crate::coordination::groups::GroupCoordinator;
 use crate::coordination::transactions::Transactions;
-use crate::coordination::{PARTITION_STATES, ShardCoordinators};
-use crate::inter_broker::replica_fetcher::ReplicaFetcherManager;
-use crate::metrics::turn_budget::ShardTaskYieldBudget;
-use crate::partition::TopicIdPartition;
-use crate::partition::replica_metrics::ReplicaMetricsSnapshot;
-use crate::shard::Shard;
-use crate::zk::{self, ZkClientStatistics};
+use crate::coordination::{HostedCoordinatorStateMachine, PARTITION_STATES, ShardCoordinators};
 
 /// The groups of one shard whose offsets are copied. Further ones are only counted.
 const GROUPS_MAX: usize = 10_000;
@@ -74,7 +73,7 @@ impl ShardStateMetricsSnapshot {
             share_progress: ShareProgress::copy(shard, budget).await,
             transactions: OpenTransactionCountAndAge::default(),
             transaction_loads: Vec::new(),
-            zookeeper: zk::client_statistics(shard),
+            zookeeper: zk_mode::client_statistics(shard),
         };
         // Offsets come first. A consumer commits what is below the high watermark, which only grows afterwards.
         snapshot.copy_groups(shard, budget).await;

@@ -3,16 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use broker::shard::{STEPS_MAX, Shard};
 use config::metrics_collection::ConsumerLagDetailLevel;
 use controller::MetadataImage;
 use coordinator::group::summary::{GroupMemberCountAndOffsets, GroupTopicCommittedOffsets};
 use coordinator::share::state::Key;
 use coordinator::share::store::Store;
+use node::metrics::turn_budget::ShardTaskYieldBudget;
 use protocol::ids::Offset;
 
 use crate::coordination::HostedCoordinatorStateMachine;
-use crate::metrics::turn_budget::ShardTaskYieldBudget;
-use crate::shard::{STEPS_MAX, Shard};
 
 /// The share partitions of one shard that are copied. Further ones are only counted.
 const PARTITIONS_MAX: usize = 100_000;

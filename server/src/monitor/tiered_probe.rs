@@ -1,7 +1,8 @@
 //! The text of the probe `/tiering`: the partitions with segments that are not copied, by reason, and their errors.
 
+use logging::text::one_line;
+
 use super::{CopyWait, NodeHealthAndMetricsSource, TieredPartition};
-use crate::logging::text::one_line;
 
 /// The partitions that are named for each reason.
 const NAMES_MAX: usize = 100;

@@ -7,12 +7,12 @@ use config::metrics_collection::MetricsDetailLevel;
 use controller::MetadataImage;
 use controller::tiered::is_tiered;
 use metrics::{MetricLabelValue, MetricSamplesOfScrape, MetricSeries};
+use node::SharedNodeState;
+use node::state::remote_counters::{Count, Counts};
+use node::state::remote_logs::RemoteLogs;
 
 use super::hosted_replicas::HostedReplicasForMetrics;
 use super::{CopyWait, NodeHealthAndMetricsSource, ShardUnresponsiveError, TieredPartition};
-use crate::node::SharedNodeState;
-use crate::node::remote_counters::{Count, Counts};
-use crate::node::remote_logs::RemoteLogs;
 
 impl NodeHealthAndMetricsSource {
     /// Adds nothing if tiered storage is off. Blocks.

@@ -7,17 +7,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::partition::Partition;
+use broker::shard::Shard;
+use broker::shard_requests::remote_reads::RemoteReads;
 use engine::Untiered;
+use node::metrics::turn_budget::ShardTaskYieldBudget;
+use node::state::remote_logs::Status;
+use node::{TopicIdPartition, clock};
 use protocol::ids::{Offset, PartitionIndex, Uuid};
 
 use super::hosted_replicas::HostedReplicasForMetrics;
 use super::{NodeHealthAndMetricsSource, ShardUnresponsiveError};
-use crate::clock;
-use crate::metrics::turn_budget::ShardTaskYieldBudget;
-use crate::node::remote_logs::Status;
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::Shard;
-use crate::shard_requests::remote_reads::RemoteReads;
 use crate::tiered;
 
 /// The consumer whose read has failed may be gone, so that no later read succeeds at its offset.

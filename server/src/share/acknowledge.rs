@@ -3,16 +3,16 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::partition::result_collector::ResultCollector;
+use broker::shard::Shard;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
 use coordinator::share::state::Refusal;
 use coordinator::share::window::Ack;
+use node::TopicIdPartition;
+use node::state::share_sessions::Session;
 use protocol::error::ErrorCode;
 
 use super::{Settings, SharePartitions};
-use crate::node::share_sessions::Session;
-use crate::partition::TopicIdPartition;
-use crate::partition::result_collector::ResultCollector;
-use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// One request's partitions on one shard. The response follows when their changes are stored.
 pub struct Acknowledge {

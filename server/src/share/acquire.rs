@@ -7,15 +7,16 @@ use coordinator::share::state::Refusal;
 use coordinator::share::window::Demand;
 
 pub use super::partition::Delivery;
+use broker::partition::fetch_watcher::FetchWatcher;
+use broker::shard::Shard;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard_requests::fetch_records::{FirstBatch, watch_for};
+use broker::shard_requests::fetch_watchers::{FetchWatchers, WakeAfter};
+use node::TopicIdPartition;
+use node::state::share_sessions::Session;
+
 use super::partition::SharePartition;
 use super::{Settings, SharePartitions};
-use crate::node::share_sessions::Session;
-use crate::partition::TopicIdPartition;
-use crate::partition::fetch_watcher::FetchWatcher;
-use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard_requests::fetch_records::{FirstBatch, watch_for};
-use crate::shard_requests::fetch_watchers::{FetchWatchers, WakeAfter};
 
 /// The partitions that are opened or read before other tasks get a turn.
 const PARTITIONS_PER_TURN: usize = 256;

@@ -16,23 +16,23 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
+use broker::partition::Partition;
+use broker::partition::fetch_watcher::FetchWatcher;
+use broker::shard::Shard;
+use broker::shard::task_lock::ShardLocalAsyncMutex;
 use coordinator::share::state::Refusal;
 use coordinator::share::window::{Ack, AckType, Report, Window};
 use coordinator::time::CoordinatorMonotonicMs;
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
+use node::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
+use node::state::share_sessions::Session;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 pub use read::Delivery;
 use ring::event::{LocalNotify, first_of};
 
 use super::{Settings, SharePartitions};
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
-use crate::node::share_sessions::Session;
-use crate::partition::Partition;
-use crate::partition::fetch_watcher::FetchWatcher;
-use crate::shard::Shard;
-use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// Gets the result of an acknowledgement.
 type Confirm = Box<dyn FnOnce(Result<(), Refusal>)>;

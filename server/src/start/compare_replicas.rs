@@ -19,8 +19,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::inter_broker::endpoint::endpoint_of;
+use broker::shard::Shard;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard_requests::offset_lookup::epoch_of_last_record;
+use cluster::inter_broker::query_replica_logs::{ComparedReplicaLogs, query};
+use cluster::kraft::report_log_ends::newer_epoch;
+use cluster::metadata::assign_directories::{
+    is_candidate, replaces_last_in_sync, report_directories,
+};
 use controller::image::{LeaderRecoveryState, MetadataImage, PartitionImage};
 use controller::replica_directories::{are_recorded, directory_of, directory_of_incomplete_log};
+use node::SharedNodeState;
+use node::state::kraft_status::KraftBrokerStatus;
+use node::state::replica_comparisons::PendingReplicaComparison;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 use replication::EpochEnd;
@@ -30,18 +42,6 @@ use ring::event::oneshot;
 use super::load_logs::ShardAssignedLog;
 use super::lost_logs::NAMED_MAX;
 use super::restored_directories::LastRun;
-use crate::inter_broker::endpoint::endpoint_of;
-use crate::inter_broker::query_replica_logs::{ComparedReplicaLogs, query};
-use crate::kraft::report_log_ends::newer_epoch;
-use crate::metadata::assign_directories::{
-    is_candidate, replaces_last_in_sync, report_directories,
-};
-use crate::node::SharedNodeState;
-use crate::node::kraft_status::KraftBrokerStatus;
-use crate::node::replica_comparisons::PendingReplicaComparison;
-use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard_requests::offset_lookup::epoch_of_last_record;
 
 /// How long a start tries to ask a follower that is not fenced.
 const START_DELAY_MAX: Duration = Duration::from_secs(10);

@@ -1,9 +1,9 @@
 //! The errors with which a node does not start, or ends early.
 
-use crate::directories::LogDirectoriesError;
-use crate::listeners::accept::ListenerBindError;
-use crate::metadata::store::MetadataStoreStartupError;
-use crate::zk::join_cluster::JoinClusterError;
+use broker::listeners::accept::ListenerBindError;
+use cluster::metadata::store::MetadataStoreStartupError;
+use node::directories::LogDirectoriesError;
+use zk_mode::join_cluster::JoinClusterError;
 
 const DYNAMIC_SECURITY_HINT: &str =
     ". Settings of this listener were set at run time, and take precedence over the file";

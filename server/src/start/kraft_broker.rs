@@ -16,9 +16,31 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::listeners::accept::{self, BoundListener, ListenerBindError};
+use broker::listeners::advertised;
+use broker::shard::Shard;
+use cluster::inter_broker::dedicated_thread::DedicatedNonShardThread;
+use cluster::kraft::observer::{KraftMetadataObserver, SharedKraftMetadataLogCopy};
+use cluster::kraft::registration::KraftBrokerRegistration;
+use cluster::kraft::{
+    isolation, lifecycle, publish_images, reload_controller_stores, report_log_ends,
+    watch_registrations,
+};
+use cluster::metadata::assign_directories::record_deleted_logs;
+use cluster::metadata::bootstrap_credentials::BootstrapScramCredentials;
+use cluster::metadata::committed_image_feed::{CommittedMetadataImage, CommittedMetadataImageFeed};
+use cluster::metadata::store::MetadataStoreStartupError;
 use config::{KraftBrokerSettings, ServerConfig};
 use engine::TopicPartition;
 use engine::log::Log;
+use node::SharedNodeState;
+use node::directories::KraftLogDirOpener;
+use node::entropy::random_uuid;
+use node::state::kraft_controller_status::KraftControllerStatus;
+use node::state::kraft_status::KraftBrokerStatus;
+use node::state::listener_security::ListenerSecurity;
+use node::state::metadata_mode::MetadataMode;
+use node::state::remote_logs::RemoteLogs;
 use protocol::ids::{BrokerEpoch, Offset, Uuid};
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use ring::signal::TerminationSignal;
@@ -28,29 +50,7 @@ use super::{
     BrokerStartOrRunError, BrokerStateBeforeShardsStart, compare_replicas, kraft_controller,
     load_listener_security, restored_directories, unsupported,
 };
-use crate::directories::KraftLogDirOpener;
-use crate::entropy::random_uuid;
-use crate::inter_broker::dedicated_thread::DedicatedNonShardThread;
-use crate::kraft::observer::{KraftMetadataObserver, SharedKraftMetadataLogCopy};
-use crate::kraft::registration::KraftBrokerRegistration;
-use crate::kraft::{
-    isolation, lifecycle, publish_images, reload_controller_stores, report_log_ends,
-    watch_registrations,
-};
-use crate::listeners::accept::{self, BoundListener, ListenerBindError};
-use crate::listeners::advertised;
-use crate::metadata::assign_directories::record_deleted_logs;
-use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
-use crate::metadata::committed_image_feed::{CommittedMetadataImage, CommittedMetadataImageFeed};
-use crate::metadata::store::MetadataStoreStartupError;
 use crate::monitor::NodeHealthAndMetricsSource;
-use crate::node::SharedNodeState;
-use crate::node::kraft_controller_status::KraftControllerStatus;
-use crate::node::kraft_status::KraftBrokerStatus;
-use crate::node::listener_security::ListenerSecurity;
-use crate::node::metadata_mode::MetadataMode;
-use crate::node::remote_logs::RemoteLogs;
-use crate::shard::Shard;
 
 /// How often a start that waits says for what.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);

@@ -8,37 +8,37 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::{Arc, mpsc};
 
+use broker::connection::registry;
+use broker::listeners::accept::{self, BoundListener};
+use broker::listeners::advertised;
+use broker::shard::messaging::{MAILBOX_MESSAGES_MAX, ShardOutbox};
+use broker::shard::{METADATA_SHARD, Shard};
+use broker::transport::reload_stores;
+use cluster::kraft::quorum_store::{KraftBootstrapRecords, KraftQuorumStore};
+use cluster::kraft::voter::{KraftVoter, KraftVoterHandle, KraftVoterIdentity};
+use cluster::kraft::{controller_timers, reload_controller_stores};
+use cluster::metadata::kraft::bootstrap;
+use cluster::metadata::store::MetadataStoreStartupError;
 use config::kraft_controller::KraftControllerSettings;
 use config::{KraftBrokerSettings, ServerConfig};
 use controller::MetadataRecord;
 use controller::elr::{MIN_INSYNC_REPLICAS, with_first_minimum};
 use controller::image::AdvertisedEndpoint;
 use engine::log::Log;
+use node::SharedNodeState;
+use node::directories::{KraftLogDirOpener, LogDirectories};
+use node::state::kraft_controller_status::KraftControllerStatus;
+use node::state::kraft_status::KraftBrokerStatus;
+use node::state::listener_security::ListenerSecurity;
+use node::state::metadata_mode::MetadataMode;
 use protocol::ids::{BrokerEpoch, Uuid};
 use raft::RaftListener;
 use ring::event::{FirstFinishedFutureOutput, first_of};
 
 use super::kraft_broker::{KraftThreadHandles, close_directories, new_status};
 use super::{BrokerStartOrRunError, shard_service_list, shard_threads};
-use crate::connection::registry;
-use crate::directories::{KraftLogDirOpener, LogDirectories};
-use crate::kraft::quorum_store::{KraftBootstrapRecords, KraftQuorumStore};
-use crate::kraft::voter::{KraftVoter, KraftVoterHandle, KraftVoterIdentity};
-use crate::kraft::{controller_timers, reload_controller_stores};
-use crate::listeners::accept::{self, BoundListener};
-use crate::listeners::advertised;
 use crate::maintenance::{directory_presence, full_disks, token_expiry};
-use crate::metadata::kraft::bootstrap;
-use crate::metadata::store::MetadataStoreStartupError;
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
-use crate::node::SharedNodeState;
-use crate::node::kraft_controller_status::KraftControllerStatus;
-use crate::node::kraft_status::KraftBrokerStatus;
-use crate::node::listener_security::ListenerSecurity;
-use crate::node::metadata_mode::MetadataMode;
-use crate::shard::messaging::{MAILBOX_MESSAGES_MAX, ShardOutbox};
-use crate::shard::{METADATA_SHARD, Shard};
-use crate::transport::reload_stores;
 
 /// What the thread `controller` begins with.
 struct KraftControllerThreadArgs {

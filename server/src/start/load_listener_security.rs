@@ -1,14 +1,14 @@
 //! Loads the stores and logins of the listeners before the logs, so that a mistake ends the start early.
 
+use broker::listeners::accept::BoundListener;
 use config::listeners::SecurityProtocol;
 use config::{ConfigError, ListenerEndpoint, ServerConfig};
 use controller::MetadataImage;
 use controller::config_source::dynamic_overrides;
+use node::state::listener_security::ListenerSecurity;
 use security::sasl::JaasFile;
 
 use super::BrokerStartOrRunError;
-use crate::listeners::accept::BoundListener;
-use crate::node::listener_security::ListenerSecurity;
 
 /// Loads the listeners that are `bound`, with the settings of the file `config` and the dynamic ones of `image`.
 /// Those that were removed at run time are left out.

@@ -12,14 +12,13 @@ use controller::zk_broker::{substitute_id, wire_topic_id};
 use controller::zookeeper::PartitionLogsUnknownToZk;
 use engine::TopicPartition;
 use engine::log::Log;
+use node::directories::{LogDirectories, LogDirectoriesError};
+use node::state::shard_placement::ReplicasToPlaceOnShards;
+use node::{SharedNodeState, TopicIdPartition};
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, Uuid};
 
 use super::lost_logs::ReplicasWithMissingLogs;
-use crate::directories::{LogDirectories, LogDirectoriesError};
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
-use crate::node::SharedNodeState;
-use crate::node::shard_placement::ReplicasToPlaceOnShards;
-use crate::partition::TopicIdPartition;
 
 /// The number of topics that a line of the log names.
 const NAMED_MAX: usize = 10;

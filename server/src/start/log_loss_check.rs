@@ -6,10 +6,10 @@ use controller::MetadataImage;
 use controller::zk_broker::LogIntegrityAtStartup;
 use controller::zookeeper::BrokerLogDataLossStatuses;
 use engine::TopicPartition;
+use node::directories::{LocalReplicaStateAtStartup, LogDirectories};
 use protocol::ids::BrokerId;
 
 use super::load_logs::LoadedLogs;
-use crate::directories::{LocalReplicaStateAtStartup, LogDirectories};
 
 /// The partitions that a log line names.
 const NAMED_MAX: usize = 100;

@@ -12,9 +12,8 @@ use std::collections::BTreeMap;
 use controller::image::{MetadataImage, PartitionImage};
 use controller::replica_directories::{self, directory_of};
 use engine::TopicPartition;
+use node::SharedNodeState;
 use protocol::ids::Uuid;
-
-use crate::node::SharedNodeState;
 
 /// The number of partitions that a line of the log names.
 pub(super) const NAMED_MAX: usize = 50;

@@ -14,12 +14,12 @@ use std::{io, process};
 use ring::affinity;
 
 pub(super) use self::choose_cpus::ShardCpuAssignment;
+use broker::shard::{Shard, ShardId};
 use config::ShardPinningMode;
+use node::SharedNodeState;
 
 use self::choose_cpus::{UnpinnedShardsReason, choose_cpus};
 use self::process_cpus::ProcessCpuFacts;
-use crate::node::SharedNodeState;
-use crate::shard::{Shard, ShardId};
 
 /// How often a node that has started with pinned shards looks at its CPUs.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

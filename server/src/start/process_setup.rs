@@ -1,7 +1,8 @@
 //! Sets what applies to the whole process: signals, the handling of panics, the limit on open files, and the output of the log.
 
+use logging::output;
+
 use super::BrokerStartOrRunError;
-use crate::logging::output;
 
 /// Sets the signals and limits of the process. To be called before [`super::serve`], and before any thread is started:
 /// threads inherit blocked signals, and make it slow to reserve descriptors.

@@ -12,14 +12,14 @@ use std::iter::repeat;
 use controller::MetadataImage;
 use engine::TopicPartition;
 use engine::log::Log;
+use node::clock;
+use node::directories::{LogDirectories, ZkBrokerStandaloneRunOffsets};
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
+use zk_mode::join_cluster::StartupZkSession;
+use zk_mode::standalone_records::KeepOrDiscardStandaloneRecords;
 
 use super::BrokerStartOrRunError;
 use super::load_logs::LoadedLogs;
-use crate::clock;
-use crate::directories::{LogDirectories, ZkBrokerStandaloneRunOffsets};
-use crate::zk::join_cluster::StartupZkSession;
-use crate::zk::standalone_records::KeepOrDiscardStandaloneRecords;
 
 /// A broker that rejoins its cluster after running as a standalone node.
 pub struct BrokerRejoiningAfterStandalone<'a> {

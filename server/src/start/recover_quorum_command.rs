@@ -8,11 +8,18 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use broker::listeners::advertised;
 use bytes::Bytes;
+use cluster::kraft::observer::errors::KraftMetadataLogCopyError;
+use cluster::kraft::observer::log_copy::KraftMetadataLogCopy;
+use cluster::metadata::kraft::batches::{self, encoded};
+use cluster::metadata::kraft::replay;
 use config::ServerConfig;
 use engine::log::Log;
 use engine::metadata_log_files::recovery_backup;
 use engine::metadata_log_files::voter_checkpoint::KraftVoterCheckpoint;
+use node::clock;
+use node::directories::KraftLogDirOpener;
 use protocol::batch::BatchOptions;
 use protocol::batch::control::ControlRecordType;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, TimestampMs, Uuid};
@@ -22,14 +29,6 @@ use protocol::records::raft::{
 };
 use protocol::wire::WireDecoder;
 use raft::{RECOVERY_EPOCH_STEP, RaftQuorumState};
-
-use crate::clock;
-use crate::directories::KraftLogDirOpener;
-use crate::kraft::observer::errors::KraftMetadataLogCopyError;
-use crate::kraft::observer::log_copy::KraftMetadataLogCopy;
-use crate::listeners::advertised;
-use crate::metadata::kraft::batches::{self, encoded};
-use crate::metadata::kraft::replay;
 
 /// Why a quorum is not recovered. The text is for the operator.
 #[derive(Debug, thiserror::Error)]

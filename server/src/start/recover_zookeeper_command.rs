@@ -8,14 +8,14 @@ use controller::MetadataImage;
 use controller::zookeeper::{ZkRebuildLogInventory, ZkRebuildReplicaLogSummary};
 use engine::TopicPartition;
 use engine::log::Log;
+use node::directories::{LogDirectories, LogDirectoriesError, ZkModeLogDirOpener};
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
+use zk_mode::join_cluster::{JoinClusterError, StartupZkSession};
+use zk_mode::offline_recovery::{self, ZkMetadataRebuildProgress};
 
 use super::process_setup::raise_file_limit;
 use super::{kernel_interface, load_logs};
-use crate::directories::{LogDirectories, LogDirectoriesError, ZkModeLogDirOpener};
 use crate::monitor::NodeHealthAndMetricsSource;
-use crate::zk::join_cluster::{JoinClusterError, StartupZkSession};
-use crate::zk::offline_recovery::{self, ZkMetadataRebuildProgress};
 
 /// Why the logs of a broker are not reported.
 #[derive(Debug, thiserror::Error)]

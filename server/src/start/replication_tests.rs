@@ -17,7 +17,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::connection::ClientConnection;
+use broker::partition::result_collector::ResultCollector;
+use broker::partition::{Acks, AppendOutcome, DelayedProduce, Partition};
+use broker::request::frame::FrameReader;
+use broker::shard::messaging::MAILBOX_MESSAGES_MAX;
+use broker::shard::{METADATA_SHARD, Shard};
+use broker::shard_requests::fetch_records::{PartitionToFetch, ReadAttempt};
+use broker::shard_requests::follower_fetch_sessions::FollowerFetchShardRequest;
 use bytes::Bytes;
+use cluster::inter_broker;
+use cluster::metadata::store::{self, MetadataStore};
 use config::ServerConfig;
 use controller::MetadataRecord;
 use controller::image::{
@@ -29,6 +39,10 @@ use controller::standalone_bootstrap::{
 };
 use engine::TopicPartition;
 use engine::append::AppendOrigin;
+use node::directories::StandaloneLogDirOpener;
+use node::state::metadata_mode::{MetadataMode, ZkBrokerStatus};
+use node::state::shard_placement::ReplicasToPlaceOnShards;
+use node::{SharedNodeState, TopicIdPartition};
 use protocol::api::ApiKey;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::error::ErrorCode;
@@ -49,20 +63,6 @@ use tempfile::TempDir;
 
 use super::load_logs::ShardAssignedLog;
 use super::shard_threads::{ShardThreadStartArgs, build, drain};
-use crate::connection::ClientConnection;
-use crate::directories::StandaloneLogDirOpener;
-use crate::inter_broker;
-use crate::metadata::store::{self, MetadataStore};
-use crate::node::SharedNodeState;
-use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
-use crate::node::shard_placement::ReplicasToPlaceOnShards;
-use crate::partition::result_collector::ResultCollector;
-use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, TopicIdPartition};
-use crate::request::frame::FrameReader;
-use crate::shard::messaging::MAILBOX_MESSAGES_MAX;
-use crate::shard::{METADATA_SHARD, Shard};
-use crate::shard_requests::fetch_records::{PartitionToFetch, ReadAttempt};
-use crate::shard_requests::follower_fetch_sessions::FollowerFetchShardRequest;
 
 const TOPIC: Uuid = Uuid([3; 16]);
 const KEY: TopicIdPartition = TopicIdPartition {

@@ -16,16 +16,16 @@
 
 use std::path::{Path, PathBuf};
 
+use cluster::kraft::observer::ServedBrokerRegistration;
 use controller::image::{MetadataImage, RegisteredBroker};
 use controller::replica_directories::{are_recorded, directory_of};
 use engine::log::Log;
 use engine::metadata_log_files::unverified_end;
 use engine::{FoundRunCheckpoint, KraftBrokerRunCheckpoint};
+use node::directories::KraftLogDirOpener;
 use protocol::ids::{BrokerEpoch, Offset, Uuid};
 
 use super::lost_logs::NAMED_MAX;
-use crate::directories::KraftLogDirOpener;
-use crate::kraft::observer::ServedBrokerRegistration;
 
 /// A log directory from an earlier time has last in-sync replicas, whose followers may have newer records.
 #[derive(Debug, thiserror::Error)]

@@ -3,39 +3,40 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use crate::authorizer::shard_acls::ShardAclCache;
-use crate::connection::registry::ConnectionRegistry;
+use broker::authorizer::shard_acls::ShardAclCache;
+use broker::connection::registry::ConnectionRegistry;
+use broker::fetch::follower_session::FollowerSessions;
+use broker::fetch::session::{FetchSessionCache, SessionIds};
+use broker::handlers::Handlers;
+use broker::inter_broker::peers::Peers;
+use broker::replica_fetcher::ReplicaFetcherManager;
+use broker::shard::services::PerShardServiceRegistry;
+use broker::shard::{METADATA_SHARD, ShardId};
+use broker::shard_requests::fetch_wakeups::FetchWakeups;
+use broker::shard_requests::fetch_watchers::FetchWatchers;
+use broker::shard_requests::follower_fetch_sessions::ShardSessions;
+use broker::shard_requests::isr_changes::ProposedIsrChanges;
+use broker::shard_requests::remote_reads::RemoteReads;
+use broker::transport::reload_stores::TlsKeystoreReloader;
+use cluster::inter_broker::controller_client::allocate_producer_ids::KraftProducerIdBlocks;
+use cluster::inter_broker::controller_client::alter_partition::AlterPartitionManager;
+use cluster::inter_broker::forwarding::KraftRequestForwarder;
+use cluster::inter_broker::forwarding::auto_topic_creation::PendingAutoTopicCreations;
+use cluster::kraft::voter::KraftVoterHandle;
+use cluster::metadata::assign_directories::UnsentReplicaDirectoryAssignments;
+use cluster::metadata::change::MetadataChangeQueue;
+use cluster::metadata::store::MetadataStore;
+use node::SharedNodeState;
+use zk_mode::isr_notification;
+use zk_mode::join_cluster::OwnZkSessionAndRegistration;
+
 use crate::coordination::ShardCoordinators;
-use crate::coordination::broker_connections::Peers;
 use crate::coordination::producer_ids::ProducerIdManager;
 use crate::handle::ServerHandlers;
-use crate::handle::records::fetch::follower_session::FollowerSessions;
-use crate::handle::records::fetch::session::{FetchSessionCache, SessionIds};
-use crate::handlers::Handlers;
-use crate::inter_broker::controller_client::allocate_producer_ids::KraftProducerIdBlocks;
-use crate::inter_broker::controller_client::alter_partition::AlterPartitionManager;
-use crate::inter_broker::forwarding::KraftRequestForwarder;
-use crate::inter_broker::forwarding::auto_topic_creation::PendingAutoTopicCreations;
-use crate::inter_broker::replica_fetcher::ReplicaFetcherManager;
-use crate::kraft::voter::KraftVoterHandle;
 use crate::log_dir_moves::LogDirMoves;
 use crate::maintenance::checkpoints::CheckpointWritersByLogDir;
-use crate::metadata::assign_directories::UnsentReplicaDirectoryAssignments;
-use crate::metadata::change::MetadataChangeQueue;
-use crate::metadata::store::MetadataStore;
-use crate::node::SharedNodeState;
-use crate::shard::services::PerShardServiceRegistry;
-use crate::shard::{METADATA_SHARD, ShardId};
-use crate::shard_requests::fetch_wakeups::FetchWakeups;
-use crate::shard_requests::fetch_watchers::FetchWatchers;
-use crate::shard_requests::follower_fetch_sessions::ShardSessions;
-use crate::shard_requests::isr_changes::ProposedIsrChanges;
-use crate::shard_requests::remote_reads::RemoteReads;
 use crate::share::SharePartitions;
 use crate::tiered::Tiered;
-use crate::transport::reload_stores::TlsKeystoreReloader;
-use crate::zk::isr_notification;
-use crate::zk::join_cluster::OwnZkSessionAndRegistration;
 
 /// Only the metadata shard has a `store`, except in KRaft mode, and in ZooKeeper mode `joined`. A KRaft controller's
 /// shard has a `store` and a `voter`.

@@ -9,33 +9,33 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Instant;
 
+use broker::connection::registry;
+use broker::listeners::accept::BoundListener;
+use broker::partition::OpenPartitionArgs;
+use broker::replica_fetcher::FetcherHook;
+use broker::shard::messaging::{MAILBOX_MESSAGES_MAX, ShardMessage, ShardOutbox};
+use broker::shard::role_change_hooks::ReplicaRoleChangeListener;
+use broker::shard::{METADATA_SHARD, Shard, ShardId};
+use cluster::inter_broker;
+use cluster::metadata::store::MetadataStore;
 use controller::image::MetadataImage;
+use node::SharedNodeState;
+use node::state::metadata_mode::unassigned_partition;
 use ring::mailbox::MailboxReceiver;
+use zk_mode::control_requests::ControlRequestQueue;
+use zk_mode::join_cluster::OwnZkSessionAndRegistration;
+use zk_mode::reregister_and_reload;
 
 use super::kraft_broker::KraftThreadHandles;
 use super::load_logs::ShardAssignedLog;
 use super::pin_shards::{self, ShardCpuAssignment};
 use super::{BrokerStartOrRunError, BrokerStateBeforeShardsStart, run_node, shard_service_list};
-use crate::connection::registry;
 use crate::coordination::CoordinatorLeadershipListener;
-use crate::inter_broker;
-use crate::inter_broker::replica_fetcher::FetcherHook;
-use crate::listeners::accept::BoundListener;
 use crate::log_dir_moves::{self, LogDirMoveCanceller};
 use crate::maintenance::{
     busy_logs, expire_delayed_operations, producer_expiry, reopen_logs, retention, token_expiry,
 };
-use crate::metadata::store::MetadataStore;
 use crate::monitor::NodeHealthAndMetricsSource;
-use crate::node::SharedNodeState;
-use crate::node::metadata_mode::unassigned_partition;
-use crate::partition::OpenPartitionArgs;
-use crate::shard::messaging::{MAILBOX_MESSAGES_MAX, ShardMessage, ShardOutbox};
-use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
-use crate::shard::{METADATA_SHARD, Shard, ShardId};
-use crate::zk::control_requests::ControlRequestQueue;
-use crate::zk::join_cluster::OwnZkSessionAndRegistration;
-use crate::zk::reregister_and_reload;
 
 /// The parts of the server that follow changes to a shard's partitions.
 const OBSERVERS: &[&dyn ReplicaRoleChangeListener] = &[
@@ -148,7 +148,7 @@ fn run_shard(
         buffer_bytes_max: budget.requests_bytes / setup.node.shards,
         buffer_bytes_cached_max: budget.cached_bytes / setup.node.shards,
         heartbeat: monitor.heartbeat_of(setup.id),
-        on_turn: Some(crate::metrics::record_turn),
+        on_turn: Some(node::metrics::record_turn),
         ..ring::RuntimeOptions::default()
     })?;
     runtime.block_on(async move {

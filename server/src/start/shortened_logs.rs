@@ -9,9 +9,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::metadata::startup_records;
+use cluster::metadata::store::StandaloneMetadataStore;
 use controller::newer_logs::{NewerLog, StoredEnd};
 use controller::{MetadataImage, tiered};
 use engine::log::Log;
+use node::{TopicIdPartition, clock, entropy};
 use protocol::batch::BatchView;
 use protocol::ids::{LeaderEpoch, Offset, ProducerId};
 use remote::inventory::Stored;
@@ -21,11 +24,6 @@ use tiering::{History, LastBatch, Relation, Segment};
 
 use super::BrokerStartOrRunError;
 use super::load_logs::ShardAssignedLog;
-use crate::clock;
-use crate::entropy;
-use crate::metadata::startup_records;
-use crate::metadata::store::StandaloneMetadataStore;
-use crate::partition::TopicIdPartition;
 use crate::tiered::{Error, folder};
 
 /// How long a store that does not respond delays the start.

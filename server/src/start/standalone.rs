@@ -2,12 +2,22 @@
 
 use std::sync::Arc;
 
+use broker::listeners::accept::{self, BoundListener};
+use broker::listeners::advertised;
+use cluster::metadata::bootstrap_credentials::BootstrapScramCredentials;
+use cluster::metadata::store::MetadataStore;
+use cluster::metadata::{assign_directories, startup_records, store};
 use config::{NodeStorageSettings, ServerConfig};
 use controller::elr::MIN_INSYNC_REPLICAS;
 use controller::image::MetadataImage;
 use controller::replica_directories::{AssignedDirectory, directory_of};
 use controller::standalone_bootstrap::StandaloneBrokerRegistration;
 use engine::TopicPartition;
+use node::SharedNodeState;
+use node::directories::StandaloneLogDirOpener;
+use node::entropy::random_uuid;
+use node::state::metadata_mode::MetadataMode;
+use node::state::remote_logs::RemoteLogs;
 use protocol::ids::{BrokerEpoch, Uuid};
 
 use super::load_logs::{self, ShardAssignedLog, is_replica};
@@ -15,17 +25,7 @@ use super::{
     BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security, shortened_logs,
     unsupported,
 };
-use crate::directories::StandaloneLogDirOpener;
-use crate::entropy::random_uuid;
-use crate::listeners::accept::{self, BoundListener};
-use crate::listeners::advertised;
-use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
-use crate::metadata::store::MetadataStore;
-use crate::metadata::{assign_directories, startup_records, store};
 use crate::monitor::NodeHealthAndMetricsSource;
-use crate::node::SharedNodeState;
-use crate::node::metadata_mode::MetadataMode;
-use crate::node::remote_logs::RemoteLogs;
 
 /// Opens everything that the shards need.
 pub fn prepare(

@@ -6,21 +6,21 @@
 
 use std::path::PathBuf;
 
+use broker::shard::tiered_replicas::WAY_OUT;
+use cluster::kraft::preview::{LeaderSearch, MetadataPreview};
+use cluster::kraft::registration::unsupported_features;
+use cluster::metadata::kraft::bootstrap;
 use config::{KraftBrokerSettings, ServerConfig};
 use controller::image::METADATA_VERSION;
 use controller::{MetadataImage, features, tiered};
 use engine::MetaProperties;
 use engine::directory::preview;
+use node::state::kraft_status::KraftBrokerStatus;
+use node::state::listener_security::ListenerSecurity;
 use protocol::ids::BrokerId;
 
 use super::kraft_controller::new_runtime;
 use super::lost_logs::NAMED_MAX;
-use crate::kraft::preview::{LeaderSearch, MetadataPreview};
-use crate::kraft::registration::unsupported_features;
-use crate::metadata::kraft::bootstrap;
-use crate::node::kraft_status::KraftBrokerStatus;
-use crate::node::listener_security::ListenerSecurity;
-use crate::shard::tiered_replicas::WAY_OUT;
 
 /// The limit of the buffers for a controller's responses.
 const BUFFER_BYTES_MAX: usize = 32 << 20;

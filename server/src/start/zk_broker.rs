@@ -13,12 +13,22 @@
 
 use std::sync::Arc;
 
+use broker::listeners::accept::{self, BoundListener};
+use broker::listeners::advertised;
+use cluster::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use config::{ServerConfig, ZooKeeperSettings};
 use controller::MetadataImage;
 use controller::image::AdvertisedEndpoint;
 use controller::zookeeper::{BrokerLogDataLossStatuses, ZkBrokerRegistration};
 use engine::TopicPartition;
+use node::directories::ZkModeLogDirOpener;
+use node::state::metadata_mode::{MetadataMode, ZkBrokerStatus};
+use node::{SharedNodeState, clock};
 use protocol::ids::{BrokerId, Uuid};
+use zk_mode::encode_passwords::outdated_passwords;
+use zk_mode::join_cluster::StartupZkSession;
+use zk_mode::lost_topic_ids::with_other_id;
+use zk_mode::migration;
 
 use super::load_logs::{self, is_kept_by_zk_broker};
 use super::reconcile_standalone_logs::BrokerRejoiningAfterStandalone;
@@ -26,18 +36,7 @@ use super::{
     BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security, log_loss_check,
     unsupported, zk_migration,
 };
-use crate::clock;
-use crate::directories::ZkModeLogDirOpener;
-use crate::listeners::accept::{self, BoundListener};
-use crate::listeners::advertised;
-use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::monitor::NodeHealthAndMetricsSource;
-use crate::node::SharedNodeState;
-use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
-use crate::zk::encode_passwords::outdated_passwords;
-use crate::zk::join_cluster::StartupZkSession;
-use crate::zk::lost_topic_ids::with_other_id;
-use crate::zk::migration;
 
 /// Joins the cluster, and opens everything that the shards need.
 pub fn prepare(

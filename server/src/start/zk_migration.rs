@@ -2,16 +2,16 @@
 //!
 //! The start does not wait for the quorum, which may not exist yet, or no longer.
 
+use cluster::kraft::registration::KraftBrokerRegistration;
 use config::ServerConfig;
 use config::zookeeper::ZkMigrationSettings;
 use controller::image::AdvertisedEndpoint;
+use node::directories::{LogDirectories, MigrationMetadataLog};
+use node::entropy::random_uuid;
 use protocol::ids::BrokerEpoch;
 
 use super::BrokerStartOrRunError;
 use super::kraft_broker::{KraftThreadHandles, KraftThreadStartArgs, start_thread};
-use crate::directories::{LogDirectories, MigrationMetadataLog};
-use crate::entropy::random_uuid;
-use crate::kraft::registration::KraftBrokerRegistration;
 
 /// Registers the broker with these endpoints. It stays fenced until the shards run.
 pub fn start(

@@ -11,9 +11,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::partition::Partition;
-use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::partition::Partition;
+use broker::shard::Shard;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// How long the controlled shutdown waits for the followers to fetch the last appends, and then the high watermark.
 const FETCHED_WITHIN: Duration = Duration::from_millis(500);

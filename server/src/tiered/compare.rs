@@ -11,15 +11,16 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::partition::Partition;
+use broker::shard::Shard;
+use broker::shard::task_lock::ShardLocalAsyncMutex;
+use logging::rate_limit::LineLimit;
+use node::TopicIdPartition;
 use protocol::ids::{LeaderEpoch, Offset};
 use remote::inventory::Stored;
 use tiering::{Correction, Index, Segment, State};
 
 use super::{Error, Tiered, expire, folder, leads, remote, writer};
-use crate::logging::rate_limit::LineLimit;
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::Shard;
-use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// The partitions that a shard compares at once.
 const PARTITIONS_MAX: usize = 8;

@@ -7,18 +7,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::partition::Partition;
+use broker::shard::Shard;
 use engine::{PlannedCopy, SegmentToCopy};
+use node::state::remote_counters::Count;
+use node::{TopicIdPartition, clock, entropy};
 use ring::DiskCallKind;
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use tiering::{EpochStart, Event, PartitionId, Segment, SegmentId, State};
 
 use super::queue::Next;
 use super::{Error, Tiered, compare, expire, leads, remote, report, update_tiered_end, writer};
-use crate::clock;
-use crate::entropy;
-use crate::node::remote_counters::Count;
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::Shard;
 
 /// How often an upload checks that it is still needed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);

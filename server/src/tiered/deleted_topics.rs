@@ -8,14 +8,13 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use broker::shard::Shard;
 use engine::TopicPartition;
+use logging::repeated;
+use node::{TopicIdPartition, clock};
 use tiering::{Event, Index};
 
 use super::{Tiered, expire, remote, report, settings, writer};
-use crate::clock;
-use crate::logging::repeated;
-use crate::partition::TopicIdPartition;
-use crate::shard::Shard;
 
 /// The time for the image to show a topic that was just restored under its old id.
 const IMAGE_DELAY: Duration = Duration::from_secs(1);

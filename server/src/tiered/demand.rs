@@ -3,13 +3,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::partition::Partition;
+use broker::shard::Shard;
+use logging::rate_limit::LineLimit;
+use node::clock;
 use remote::Demand;
 
 use super::{copy, remote};
-use crate::clock;
-use crate::logging::rate_limit::LineLimit;
-use crate::partition::Partition;
-use crate::shard::Shard;
 
 /// A log knows its rate for this long, so no burst is missed. Rounds may be minutes apart.
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -4,14 +4,14 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::partition::Partition;
+use broker::shard::Shard;
+use node::state::remote_counters::Count;
+use node::{TopicIdPartition, clock};
 use tiering::{Expiry, LeaderLog, Retention, Segment, State};
 
 use super::queue::Next;
 use super::{Error, Tiered, compare, is_tiered, leads, remote, report, update_tiered_end, writer};
-use crate::clock;
-use crate::node::remote_counters::Count;
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::Shard;
 
 /// The partitions of a shard that delete at once.
 pub const PARTITIONS_MAX: usize = 4;

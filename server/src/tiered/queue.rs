@@ -4,9 +4,11 @@ use std::cell::{Cell, RefCell};
 use std::collections::{HashSet, VecDeque};
 use std::rc::Rc;
 
+use broker::partition::Partition;
+use broker::shard::Shard;
+use node::TopicIdPartition;
+
 use super::Tiered;
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::Shard;
 
 #[derive(Default)]
 pub struct Queue {

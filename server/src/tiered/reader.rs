@@ -12,7 +12,11 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use broker::shard::Shard;
 use engine::TopicPartition;
+use logging::repeated;
+use node::TopicIdPartition;
+use node::state::remote_logs::{Cursor, Failure};
 use protocol::batch::{BatchError, BatchView};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
@@ -21,10 +25,6 @@ use tiering::{Event, EventError};
 
 use super::{Error, remote, report};
 use crate::coordination::internal_topic::{self, leader_of};
-use crate::logging::repeated;
-use crate::node::remote_logs::{Cursor, Failure};
-use crate::partition::TopicIdPartition;
-use crate::shard::Shard;
 
 /// How soon a new leader is noticed, and the pause after an error.
 const INTERVAL: Duration = Duration::from_millis(250);

@@ -11,9 +11,16 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use broker::inter_broker::backoff::RetryBackoff;
+use broker::partition::truncate_log::TruncationTarget;
+use broker::partition::{Partition, restoration};
+use broker::shard::Shard;
+use broker::shard::role_change_hooks::ReplicaRoleChangeListener;
 use coordinator::state_machine::ProducerIdAndEpoch;
 use coordinator::transaction::TransactionVersion;
 use engine::{ActiveProducer, index_bytes};
+use logging::repeated;
+use node::state::remote_logs::RemoteLogs;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, ProducerEpoch};
@@ -22,13 +29,6 @@ use remote::restore::{StoredLog, Survey};
 
 use super::{folder, is_tiered, writer};
 use crate::coordination::append_markers::{self, TxnMarker};
-use crate::inter_broker::backoff::RetryBackoff;
-use crate::logging::repeated;
-use crate::node::remote_logs::RemoteLogs;
-use crate::partition::truncate_log::TruncationTarget;
-use crate::partition::{Partition, restoration};
-use crate::shard::Shard;
-use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 
 /// The partitions that a shard restores at once. Each reads several manifests at once.
 pub(super) const PARTITIONS_MAX: usize = 4;

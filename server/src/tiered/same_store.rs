@@ -7,15 +7,15 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Instant;
 
+use broker::shard::Shard;
+use broker::shard::task_lock::ShardLocalAsyncMutex;
 use config::tiering::Backend;
+use node::clock;
 use protocol::ids::TimestampMs;
 use remote::{ErrorKind, Store, Suffix};
 use tiering::{Segment, State};
 
 use super::{Error, remote, settings};
-use crate::clock;
-use crate::shard::Shard;
-use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// One of the newest segments of this number of partitions must exist. A lifecycle rule removes the oldest.
 pub const SAMPLES_MAX: usize = 8;

@@ -7,8 +7,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use broker::inter_broker::broker_connection::error_of;
+use broker::partition::Acks;
+use broker::shard::Shard;
+use broker::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 use bytes::Bytes;
 use engine::append::AppendOrigin;
+use node::{TopicIdPartition, clock};
 use protocol::api::ApiKey;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::error::ErrorCode;
@@ -21,12 +26,7 @@ use protocol::wire::{Records, WireEncoder};
 use tiering::{Event, Index, Segment, State, metadata_partition};
 
 use super::{Error, Tiered, remote, succeeded};
-use crate::clock;
 use crate::coordination::internal_topic::leader_of;
-use crate::inter_broker::broker_connection::error_of;
-use crate::partition::{Acks, TopicIdPartition};
-use crate::shard::Shard;
-use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 
 /// For how long a batch is repeated, and how long it may then take to be read back.
 const TIMEOUT: Duration = Duration::from_secs(15);

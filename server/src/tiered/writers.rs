@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::shard::Shard;
+use node::TopicIdPartition;
+use node::state::remote_logs::Failure;
 use protocol::ids::BrokerId;
 use remote::ErrorKind;
 use ring::event::LocalNotify;
@@ -15,9 +18,6 @@ use tiering::{Segment, State};
 
 use super::same_store::{SAMPLES_MAX, find_any, was_used_before};
 use super::{Error, Tiered, is_tiered, remote, report, settings, update_tiered_end};
-use crate::node::remote_logs::Failure;
-use crate::partition::TopicIdPartition;
-use crate::shard::Shard;
 
 #[derive(Default)]
 pub struct Writers {

@@ -5,7 +5,7 @@
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use server::logging::rate_limit::LineLimit;
+use logging::rate_limit::LineLimit;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 /// How long a request waits for its turn. Few clients wait longer for a response.

@@ -9,7 +9,7 @@ use http::header::{CONTENT_TYPE, VARY};
 use http::{HeaderValue, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
-use server::logging::rate_limit::LineLimit;
+use logging::rate_limit::LineLimit;
 use server::monitor::NodeHealthAndMetricsSource;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::MissedTickBehavior;

@@ -8,8 +8,8 @@ use std::{io, thread};
 
 use config::ServerConfig;
 use config::http::{HTTP_LISTENER_KEY, HttpListenerSettings};
+use logging::rate_limit::LineLimit;
 use security::tls::TlsConfigError;
-use server::logging::rate_limit::LineLimit;
 use server::monitor::NodeHealthAndMetricsSource;
 use tokio::net::{TcpListener, TcpSocket};
 

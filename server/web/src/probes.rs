@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Response, StatusCode};
-use server::logging::rate_limit::LineLimit;
+use logging::rate_limit::LineLimit;
 use server::monitor::NodeHealthAndMetricsSource;
 
 use crate::blocking_limiter::{HttpBlockingWorkLimiter, HttpRequestsSharingResult};

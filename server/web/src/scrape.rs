@@ -6,10 +6,10 @@ use bytes::Bytes;
 use http::header::VARY;
 use http::request::Parts;
 use http::{HeaderValue, Response, StatusCode};
+use logging::text::Quoted;
 use metrics::{
     PROMETHEUS_TEXT_CONTENT_TYPE, PrometheusExporterNamingScheme, write_prometheus_text,
 };
-use server::logging::text::Quoted;
 use server::monitor::{NodeHealthAndMetricsSource, ShardUnresponsiveError};
 
 use crate::blocking_limiter::{HttpBlockingWorkLimiter, HttpRequestsSharingResult};

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
-use server::logging::rate_limit::LineLimit;
-use server::logging::text::one_line;
+use logging::rate_limit::LineLimit;
+use logging::text::one_line;
 use server::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
 
 use crate::probes;

@@ -1,6 +1,6 @@
 //! The log levels from the variables with which Kafka's images configure Log4j.
 
-use server::logging::levels;
+use logging::levels;
 
 use super::LOGGER;
 use super::variables::ContainerEnvironmentVariables;

@@ -2,8 +2,8 @@
 
 use std::fmt::{self, Write as _};
 
+use logging::text::one_line;
 use serde_json::{Map, Value};
-use server::logging::text::one_line;
 use tracing::Event;
 use tracing::field::{Field, Visit};
 

@@ -7,6 +7,8 @@ use std::hash::{BuildHasher, RandomState};
 use client::ClientIsolationLevel::ReadUncommitted;
 use client::share_groups::{alter_request, check_altered};
 use client::{ClientTopicPartition, ToolClientError, check_commit, commit_request, partitioner};
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::error::ErrorCode;
 use protocol::ids::TimestampMs;
@@ -23,8 +25,6 @@ use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicPro
 use protocol::wire::Records;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use server::logging::rate_limit::LineLimit;
-use server::logging::text::Quoted;
 
 use super::{WebConsoleApiCall, done, needing};
 use crate::cluster::configs::TOPIC_RESOURCE;

@@ -6,13 +6,13 @@ use std::time::Instant;
 
 use client::ToolClientError;
 use http::header;
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 use security::connector::ClientSideAuthenticationError;
 use security::sasl::{SaslMechanism, SaslMechanismAndCredentials};
 use security::secret::Secret;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use server::logging::rate_limit::LineLimit;
-use server::logging::text::Quoted;
 use server::monitor::WebConsoleKafkaListener;
 
 use super::WebConsoleRouteAccessLevel::{Metadata, Write};

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use client::{ClientIsolationLevel, GroupMemberDescription, ToolClientError};
+use logging::text::Quoted;
 use protocol::messages::list_groups::ListGroupsRequest;
 use protocol::messages::streams_group_describe::TaskIds;
-use server::logging::text::Quoted;
 
 use super::lag::{Lag, LogOffsets};
 use super::metadata::WebConsoleClusterMetadata;

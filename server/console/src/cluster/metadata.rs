@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use client::{ClientResult, ToolClientError};
 use controller::acls::AclOperation;
+use logging::text::Quoted;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use protocol::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponseBroker, MetadataResponsePartition,
     MetadataResponseTopic,
 };
-use server::logging::text::Quoted;
 use server::monitor::WebConsoleClusterMode;
 
 use super::{WebConsoleClusterAccessContext, only};

@@ -8,17 +8,17 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::inter_broker::peers::Peers;
+use broker::shard::Shard;
 use coordinator::share::state::Request;
 use coordinator::share::wire::Codec;
+use logging::rate_limit::LineLimit;
 use protocol::api::ApiKey;
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 use ring::event::{OneshotReceiver, OneshotSender};
 
 use super::Outcome;
 use crate::coordination::ShardCoordinators;
-use crate::coordination::broker_connections::Peers;
-use crate::logging::rate_limit::LineLimit;
-use crate::shard::Shard;
 
 /// The partitions of one request.
 const PARTITIONS_MAX: usize = 1_000;

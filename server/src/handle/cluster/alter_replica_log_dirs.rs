@@ -6,7 +6,12 @@
 use std::path::Path;
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::partition_key;
+use broker::shard::Shard;
+use broker::shard_requests::split_by_shard::PartitionsByShard;
 use engine::TopicPartition;
+use node::directories::LogDirStatus;
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
 use protocol::messages::alter_replica_log_dirs::{
@@ -14,12 +19,7 @@ use protocol::messages::alter_replica_log_dirs::{
     AlterReplicaLogDirsResponse,
 };
 
-use crate::directories::LogDirStatus;
-use crate::handle::request_fields::partition_key;
 use crate::log_dir_moves::{LogDirMovesShardRequest, RequestedLogDirMove};
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
-use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The longest file name; `-<partition>.<32 hex>-future` is appended to the topic.
 const FUTURE_NAME_BYTES_MAX: usize = 255;

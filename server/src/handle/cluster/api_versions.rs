@@ -4,6 +4,10 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use broker::connection::client_software::names_valid_software;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
+use cluster::kraft::registration;
 use controller::features;
 use controller::image::METADATA_VERSION;
 use protocol::api::ApiKey;
@@ -12,11 +16,7 @@ use protocol::messages::api_versions::{
     ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
 
-use crate::connection::client_software::names_valid_software;
 use crate::handle::enabled_apis;
-use crate::kraft::registration;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// The first version with the name of the client's software, which is validated (KIP-511).
 const SOFTWARE_SINCE: i16 = 3;

@@ -3,16 +3,16 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use broker::authorizer::RequestAuthorizer;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use protocol::error::ErrorCode;
 use protocol::messages::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };
 
-use crate::authorizer::RequestAuthorizer;
 use crate::handle::authorized_operations;
 use crate::handle::topics::reachable_brokers::{await_first_controller, controller_for_clients};
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// The endpoint type of brokers, as opposed to controllers (KIP-919).
 const BROKERS: i8 = 1;

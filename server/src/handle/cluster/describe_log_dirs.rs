@@ -6,7 +6,13 @@ use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::partition_key;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::{Shard, ShardId};
 use controller::cordons;
+use node::TopicIdPartition;
+use node::directories::LogDirDescription;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::describe_log_dirs::{
@@ -14,13 +20,7 @@ use protocol::messages::describe_log_dirs::{
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 
-use crate::directories::LogDirDescription;
-use crate::handle::request_fields::partition_key;
 use crate::log_dir_moves::LogDirMoves;
-use crate::partition::TopicIdPartition;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::{Shard, ShardId};
 
 /// The requested replicas; `None` is all.
 type LogDirPartitionFilter = Option<Arc<HashSet<TopicIdPartition>>>;

@@ -4,7 +4,12 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::metadata::change::MetadataChangeQueue;
 use controller::image::RegisteredBroker;
+use node::clock;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 use protocol::messages::describe_quorum::{
@@ -12,12 +17,6 @@ use protocol::messages::describe_quorum::{
     RequestPartitionData, ResponsePartitionData, ResponseTopicData,
 };
 use protocol::topic_name;
-
-use crate::clock;
-use crate::metadata::change::MetadataChangeQueue;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// The first version with the addresses of the voters (KIP-853).
 pub const NODES_SINCE: i16 = 2;

@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use controller::ErrorMessageBudget;
 use controller::elect_leaders::{ElectLeadersType, PartitionsToElect};
 use protocol::error::ErrorCode;
@@ -12,8 +14,6 @@ use protocol::messages::elect_leaders::{
 
 use crate::admin;
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(ElectLeadersRequest::decode)?;

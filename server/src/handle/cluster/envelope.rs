@@ -7,7 +7,14 @@ use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome, SIZE_PREFIX_BYTES};
+use broker::shard::Shard;
 use bytes::Bytes;
+use cluster::inter_broker::forwarding::envelope::deserialize_principal;
+use cluster::kraft::voter::KraftVoterHandle;
+use logging::rate_limit::LineLimit;
+use node::metrics::requests::HandlerMetricLabelAndRemoteTime;
+use node::quota::connection_throttle::{ConnectionThrottle, RequestAttributesForQuotas};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
@@ -16,13 +23,6 @@ use protocol::wire::{WireDecoder, WireEncoder};
 use ring::net::BytesOrFileSliceToSend;
 
 use crate::handle::{apis, enabled_apis, error_responses, forward};
-use crate::inter_broker::forwarding::envelope::deserialize_principal;
-use crate::kraft::voter::KraftVoterHandle;
-use crate::logging::rate_limit::LineLimit;
-use crate::metrics::requests::HandlerMetricLabelAndRemoteTime;
-use crate::quota::connection_throttle::{ConnectionThrottle, RequestAttributesForQuotas};
-use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome, SIZE_PREFIX_BYTES};
-use crate::shard::Shard;
 
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let listener = shard.node.listener_names.name(request.listener);

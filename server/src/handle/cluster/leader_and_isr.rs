@@ -4,16 +4,15 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::{METADATA_SHARD, Shard};
 use controller::zk_broker::{ControlRequestEpochs, ReceivedLeaderAndIsrTopic, assigned_topics};
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use protocol::messages::leader_and_isr::{
     LeaderAndIsrPartitionError, LeaderAndIsrRequest, LeaderAndIsrResponse, LeaderAndIsrTopicError,
 };
-
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::control_requests::QueueLeaderAndIsrShardRequest;
+use zk_mode::control_requests::QueueLeaderAndIsrShardRequest;
 
 /// The first version whose response names topics by id.
 const BY_ID_SINCE: i16 = 5;

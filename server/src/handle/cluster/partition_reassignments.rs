@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use controller::reassignments::{ReassignmentTarget, ReplicationFactorChange};
 use controller::zookeeper::ReplicaAssignment;
 use protocol::error::ErrorCode;
@@ -18,8 +20,6 @@ use protocol::messages::list_partition_reassignments::{
 
 use crate::admin;
 use crate::handle::error_fields::{code_of, message_of};
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 pub async fn alter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(AlterPartitionReassignmentsRequest::decode)?;

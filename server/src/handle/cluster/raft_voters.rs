@@ -6,13 +6,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use protocol::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse, Listener};
 use protocol::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
-
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 pub async fn add_raft_voter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(AddRaftVoterRequest::decode)?;

@@ -3,6 +3,9 @@
 use std::ops::Range;
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::image::LeaderRecoveryState;
 use controller::producer_ids::next_block;
 use controller::zk_control::{
@@ -21,11 +24,7 @@ use protocol::messages::alter_partition::{
 use protocol::messages::controlled_shutdown::{
     ControlledShutdownRequest, ControlledShutdownResponse, RemainingPartition,
 };
-
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::controller::handler_requests::{decide, inspect};
+use zk_mode::controller::handler_requests::{decide, inspect};
 
 /// The first version of AlterPartition that identifies topics by id.
 const BY_ID_SINCE: i16 = 2;

@@ -4,15 +4,14 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::{METADATA_SHARD, Shard};
 use controller::zk_broker::{ControlRequestEpochs, PartitionToStop, stopped_partitions};
 use protocol::error::ErrorCode;
 use protocol::messages::stop_replica::{
     StopReplicaPartitionError, StopReplicaRequest, StopReplicaResponse,
 };
-
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::control_requests::QueueStopReplicaShardRequest;
+use zk_mode::control_requests::QueueStopReplicaShardRequest;
 
 /// Handles a StopReplica request. If the whole request is rejected, no partition is named.
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {

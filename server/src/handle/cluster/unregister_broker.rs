@@ -2,14 +2,14 @@
 
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::unregister_broker::unregister;
 use protocol::ids::BrokerId;
 use protocol::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// Handles an UnregisterBroker request. A standalone node cannot be removed.
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {

@@ -3,6 +3,9 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::execution_mode;
+use broker::shard::Shard;
 use controller::features::{FeatureUpdate, FeatureUpgradeType};
 use protocol::messages::update_features::{
     UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
@@ -10,9 +13,6 @@ use protocol::messages::update_features::{
 
 use crate::admin::{self, FeatureUpdateScope};
 use crate::handle::error_fields::{code_of, message_of};
-use crate::handle::request_fields::execution_mode;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// From this version on the response has no results for single features.
 const ALL_OR_NONE_SINCE: i16 = 2;

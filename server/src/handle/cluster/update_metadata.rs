@@ -2,12 +2,11 @@
 
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::{METADATA_SHARD, Shard};
 use protocol::error::ErrorCode;
 use protocol::messages::update_metadata::{UpdateMetadataRequest, UpdateMetadataResponse};
-
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::control_requests::QueueUpdateMetadataShardRequest;
+use zk_mode::control_requests::QueueUpdateMetadataShardRequest;
 
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let decoded = request.body_from_peer(|decoder, version| {

@@ -11,6 +11,11 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::authorizer::{AclOperation, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::config_resource;
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::metadata::change::MetadataChangeShardRequest;
 use config::describe::BrokerConfigDescriber;
 use config::dynamic::{self, DynamicConfigScope};
 use controller::alter_configs::{
@@ -22,6 +27,8 @@ use controller::zookeeper::ConfigEntity;
 use controller::{
     ApiError, MetadataImage, MetadataRecord, MetadataRecordsAndResponse, cordons, elr,
 };
+use logging::feature_off;
+use node::SharedNodeState;
 use protocol::ids::BrokerId;
 use protocol::messages::alter_configs::{self as whole, AlterConfigsResponse};
 use protocol::messages::incremental_alter_configs::{
@@ -30,16 +37,9 @@ use protocol::messages::incremental_alter_configs::{
 use protocol::wire::{LazilyDecodedWireArray, WireEncoder};
 
 use self::log_levels::alter_log_levels;
-use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::handle::change_chunks::AdminRequestChunkIterator;
 use crate::handle::configs::listener_stores;
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
-use crate::handle::request_fields::config_resource;
-use crate::logging::feature_off;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::node::SharedNodeState;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// The resource type of this process's loggers, which have no metadata.
 const BROKER_LOGGER: i8 = 8;

@@ -5,10 +5,15 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::image::METADATA_VERSION;
 use controller::scram::{self, SaltedPassword, ScramAlteration, alter, credential};
 use controller::topics::{RECORDS_PER_REQUEST_MAX, too_large};
 use controller::{ApiError, ErrorMessageBudget};
+use logging::feature_off;
 use protocol::error::ErrorCode;
 use protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
@@ -16,11 +21,6 @@ use protocol::messages::alter_user_scram_credentials::{
 };
 
 use crate::handle::error_fields::{code_of, message_of};
-use crate::handle::partition_walker::yield_between_steps;
-use crate::logging::feature_off;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// The cost of deriving the keys of one credential, in steps.
 const HASHING_STEPS: usize = 64;

@@ -4,6 +4,10 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::execution_mode;
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::quotas::{
     ClientQuotaAlteration, QuotaFilterComponent, QuotaNameFilter, alter, describe,
 };
@@ -20,10 +24,6 @@ use protocol::messages::describe_client_quotas::{
 };
 
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
-use crate::handle::request_fields::execution_mode;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
 
 const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;

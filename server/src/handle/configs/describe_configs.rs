@@ -5,10 +5,16 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, RequestAuthorizer};
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::config_resource;
+use broker::shard::Shard;
 use config::describe::BrokerConfigDescriber;
 use controller::config_source::{ConfigEntry, ConfigKeyDoc, ConfigSource};
 use controller::image::ConfigResourceType;
 use controller::{ApiError, MetadataImage, group_config};
+use logging::levels;
 use protocol::error::ErrorCode;
 use protocol::messages::describe_configs::in_frame::{
     DescribeConfigsRequest, DescribeConfigsResource,
@@ -19,13 +25,7 @@ use protocol::messages::describe_configs::{
 };
 use protocol::topic_name;
 
-use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::handle::error_fields::invalid_request;
-use crate::handle::partition_walker::yield_between_steps;
-use crate::handle::request_fields::config_resource;
-use crate::logging::levels;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

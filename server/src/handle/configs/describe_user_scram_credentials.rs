@@ -4,6 +4,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use controller::{ApiError, ErrorMessageBudget, MetadataImage};
 use protocol::error::ErrorCode;
 use protocol::messages::describe_user_scram_credentials::{
@@ -12,8 +14,6 @@ use protocol::messages::describe_user_scram_credentials::{
 };
 
 use crate::handle::error_fields::message_of;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeUserScramCredentialsRequest::decode)?;

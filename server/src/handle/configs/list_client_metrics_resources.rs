@@ -6,14 +6,13 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use controller::image::ConfigResourceType;
 use protocol::error::ErrorCode;
 use protocol::messages::list_client_metrics_resources::{
     ConfigResource, ListClientMetricsResourcesRequest, ListClientMetricsResourcesResponse,
 };
-
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 const TOPIC: i8 = ConfigResourceType::Topic as i8;
 const BROKER: i8 = ConfigResourceType::Broker as i8;

@@ -6,13 +6,13 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::shard::{METADATA_SHARD, Shard};
+use broker::transport::reload_stores::{self, ReloadTlsKeystoresShardRequest};
 use config::listener_security::prefix_of;
 use config::listeners::SecurityProtocol;
 use controller::{ApiError, MetadataRecord};
 
 use crate::handle::error_fields::invalid_request;
-use crate::shard::{METADATA_SHARD, Shard};
-use crate::transport::reload_stores::{self, ReloadTlsKeystoresShardRequest};
 
 /// Checks the listeners that a change of this broker's settings concerns, and returns their names. `keys` are
 /// the keys in the request, and `records` those of the change.

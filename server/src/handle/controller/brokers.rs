@@ -4,6 +4,11 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
+use cluster::kraft::controller_timers::decide;
+use cluster::kraft::voter::KraftVoterHandle;
+use cluster::kraft::watch_log_comparisons::{elected_by, report_elected};
 use controller::kraft_control::{
     self, alter_partition::alter_partitions, leadership, registration,
 };
@@ -11,6 +16,8 @@ use controller::partition_change::TopicIdPartition;
 use controller::producer_ids::next_block;
 use controller::replica_directories::AssignedDirectory;
 use controller::{ApiError, MetadataRecordsAndResponse};
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex};
 use protocol::messages::allocate_producer_ids::{
@@ -29,13 +36,6 @@ use protocol::messages::controller_registration::{
 use crate::handle::cluster::requests_to_controller::serve_alter_partition;
 use crate::handle::error_fields::{code_of, message_of};
 use crate::handle::error_responses;
-use crate::kraft::controller_timers::decide;
-use crate::kraft::voter::KraftVoterHandle;
-use crate::kraft::watch_log_comparisons::{elected_by, report_elected};
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// How often a heartbeat that waits for its decision extends the session.
 const SESSION_RENEWAL_INTERVAL: Duration = Duration::from_millis(100);

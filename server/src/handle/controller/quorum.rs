@@ -4,6 +4,11 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use broker::shard::Shard;
+use cluster::kraft::voter::KraftVoterHandle;
+use node::clock;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use protocol::messages::describe_cluster::{
@@ -16,13 +21,8 @@ use protocol::messages::describe_quorum::{
 use protocol::topic_name::CLUSTER_METADATA;
 use raft::{RaftQuorumDescription, RaftReplicaDescription, RaftRequest, RaftVoterEntry};
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::clock;
 use crate::handle::cluster::describe_quorum::{NODES_SINCE, response_for_other_partitions};
 use crate::handle::{authorized_operations, error_responses};
-use crate::kraft::voter::KraftVoterHandle;
-use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
-use crate::shard::Shard;
 
 /// The endpoint types of brokers and of controllers (KIP-919).
 const BROKERS: i8 = 1;

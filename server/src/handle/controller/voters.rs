@@ -4,19 +4,18 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::inter_broker::broker_connection::{BrokerConnectionWithApiVersions, CONNECT_TIMEOUT};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
+use cluster::kraft::voter::KraftVoterHandle;
 use controller::image::KRAFT_VERSION;
+use logging::feature_off;
+use logging::rate_limit::LineLimit;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use protocol::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use raft::{RaftListener, RaftReplicaKey, RaftVoterChange, RaftVoterChangeError, RaftVoterEntry};
-
-use crate::inter_broker::broker_connection::{BrokerConnectionWithApiVersions, CONNECT_TIMEOUT};
-use crate::kraft::voter::KraftVoterHandle;
-use crate::logging::feature_off;
-use crate::logging::rate_limit::LineLimit;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// How long a change waits for the one before it, or for the new voter to catch up, and how often it looks.
 const WAIT_MAX: Duration = Duration::from_secs(10);

@@ -4,12 +4,18 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use coordinator::group::GroupType;
 use coordinator::group::cluster::Topic;
 use coordinator::group::request::{
     GroupCoordinatorRequest as Request, GroupCoordinatorResponse as Response, Refusal,
 };
 use coordinator::group::share::{Failures, PARTITIONS_MAX};
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use protocol::messages::alter_share_group_offsets::{
@@ -26,12 +32,6 @@ use protocol::messages::delete_share_group_offsets::{
 };
 
 use super::modern::Call;
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::handle::partition_walker::yield_between_steps;
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 pub async fn alter(
     shard: Rc<Shard>,

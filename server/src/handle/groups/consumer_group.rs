@@ -3,11 +3,15 @@
 use std::collections::HashSet;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use coordinator::group::GroupType;
 use coordinator::group::consumer::Heartbeat;
 use coordinator::group::request::{
     GroupCoordinatorRequest as Request, GroupCoordinatorResponse as Response, Refusal,
 };
+use node::entropy::random_uuid;
 use protocol::error::ErrorCode;
 use protocol::messages::consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,
@@ -17,11 +21,7 @@ use protocol::messages::consumer_group_heartbeat::{
 };
 
 use super::modern::{Call, respond_to_describe, respond_to_heartbeat};
-use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::coordination::topic_expressions;
-use crate::entropy::random_uuid;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// The first version in which the client chooses its member id.
 const OWN_ID_SINCE: i16 = 1;

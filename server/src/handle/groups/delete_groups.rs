@@ -4,18 +4,18 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::{STEPS_MAX, Shard};
 use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 use protocol::error::ErrorCode;
 use protocol::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
 };
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{STEPS_MAX, Shard};
 
 pub async fn handle(
     shard: Rc<Shard>,

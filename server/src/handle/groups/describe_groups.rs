@@ -5,18 +5,18 @@ use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::{STEPS_MAX, Shard};
 use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
 };
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::handle::authorized_operations;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{STEPS_MAX, Shard};
 
 /// The first version in which a group that is unknown or not classic is an error.
 const NOT_FOUND_SINCE: i16 = 6;

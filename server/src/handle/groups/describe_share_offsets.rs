@@ -5,12 +5,16 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::{STEPS_MAX, Shard};
 use coordinator::group::GroupType;
 use coordinator::group::request::{
     GroupCoordinatorRequest as Request, GroupCoordinatorResponse as Response, Refusal,
 };
 use coordinator::group::share::TopicPartitions;
 use coordinator::share::state::{self, Key, Operation};
+use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, PartitionIndex, Uuid};
 use protocol::messages::describe_share_group_offsets::{
@@ -23,11 +27,7 @@ use protocol::messages::describe_share_group_offsets::{
 
 use super::change_share_offsets::{check_count, error_fields, find_topics};
 use super::modern::{Call, respond_with_groups};
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::{high_watermarks, share_state};
-use crate::partition::TopicIdPartition;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{STEPS_MAX, Shard};
 
 const LAG_SINCE: i16 = 1;
 

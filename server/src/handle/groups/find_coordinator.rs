@@ -3,23 +3,24 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::coordinator_partition::partition_of;
+use broker::shard::{STEPS_MAX, Shard};
 use controller::image::SHARE_VERSION;
 use coordinator::share::state::Key;
 use engine::TopicPartition;
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
+use node::state::AdvertisedBrokerAddress;
 use protocol::error::ErrorCode;
 use protocol::messages::find_coordinator::in_frame::FindCoordinatorRequest;
 use protocol::messages::find_coordinator::{Coordinator, FindCoordinatorResponse};
 use protocol::topic_name::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::internal_topic;
 use crate::handle::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
-use crate::handle::partition_walker::yield_between_steps;
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::node::AdvertisedBrokerAddress;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{STEPS_MAX, Shard};
 
 /// The first version with several keys.
 const BATCHED_SINCE: i16 = 4;
@@ -148,8 +149,8 @@ async fn find(
         _ => return Err(ErrorCode::InvalidRequest),
     };
     internal_topic::ensure(shard, topic).await?;
-    let partition = internal_topic::partition_of(shard, topic, key)
-        .map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
+    let partition =
+        partition_of(shard, topic, key).map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
     let image = shard.image();
     let state = image
         .topic_by_id(partition.topic_id)

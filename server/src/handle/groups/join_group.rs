@@ -6,20 +6,20 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use bytes::Bytes;
 use coordinator::group::request::{
     GroupCoordinatorRequest, GroupCoordinatorResponse, JoinGroupRequestWithClient,
 };
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
+use node::entropy::random_uuid;
 use protocol::error::ErrorCode;
 use protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
-use crate::entropy::random_uuid;
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// The first version with a separate rebalance timeout.
 const REBALANCE_TIMEOUT_SINCE: i16 = 1;

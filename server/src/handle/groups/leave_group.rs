@@ -2,13 +2,13 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// The first version with several members.
 const BATCHED_SINCE: i16 = 3;

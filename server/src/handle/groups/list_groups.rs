@@ -4,6 +4,9 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use coordinator::group::request::{
     GroupCoordinatorRequest, GroupCoordinatorResponse, ListGroupsFilter,
 };
@@ -11,11 +14,8 @@ use protocol::error::ErrorCode;
 use protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use protocol::topic_name::CONSUMER_OFFSETS;
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups::GroupCoordinator;
 use crate::coordination::{call_coordinators, internal_topic};
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 pub async fn handle(
     shard: Rc<Shard>,

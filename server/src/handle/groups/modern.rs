@@ -3,21 +3,21 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::partition_walker::yield_between_steps;
+use broker::request::ApiRequest;
+use broker::shard::Shard;
 use controller::image::{GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION};
 use coordinator::group::GroupType;
 use coordinator::group::request::{
     FromClient, GroupCoordinatorRequest as Request, GroupCoordinatorResponse as Response, Refusal,
 };
+use logging::feature_off;
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 use protocol::error::ErrorCode;
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
-use crate::handle::partition_walker::yield_between_steps;
-use crate::logging::feature_off;
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::request::ApiRequest;
-use crate::shard::Shard;
 
 /// It bounds the work of a heartbeat. A member whose partitions fit into a record needs less.
 const HEARTBEAT_BYTES_MAX: usize = 2 << 20;
@@ -213,7 +213,7 @@ macro_rules! respond_with_groups {
                 group.write(&mut encoder, version);
                 count += 1;
             }
-            $crate::handle::partition_walker::yield_between_steps(at).await;
+            broker::partition_walker::yield_between_steps(at).await;
         }
         encoder.recount(begins_at, asked, count);
         response.end_groups(&mut encoder, version);

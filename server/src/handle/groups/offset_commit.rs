@@ -3,6 +3,11 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::partition_key;
+use broker::shard::{STEPS_MAX, Shard};
 use controller::MetadataImage;
 use coordinator::group::request::{
     GroupCoordinatorRequest, GroupCoordinatorResponse, OffsetCommitWithSizeLimit,
@@ -16,12 +21,7 @@ use protocol::messages::offset_commit::{
 };
 use protocol::topic_name::CONSUMER_OFFSETS;
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
-use crate::handle::partition_walker::yield_between_steps;
-use crate::handle::request_fields::partition_key;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{STEPS_MAX, Shard};
 
 /// The first version with the ids of topics instead of their names.
 const TOPIC_IDS_SINCE: i16 = 10;

@@ -6,6 +6,10 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use coordinator::group::request::{
     GroupCoordinatorRequest, GroupCoordinatorResponse, SingleGroupOffsetFetchRequest,
 };
@@ -17,12 +21,8 @@ use protocol::messages::offset_fetch::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
-use crate::handle::partition_walker::yield_between_steps;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// The first version with an error code for the whole group.
 const GROUP_ERROR_SINCE: i16 = 2;

@@ -3,6 +3,9 @@
 use std::collections::HashSet;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use coordinator::group::GroupType;
 use coordinator::group::request::{
     GroupCoordinatorRequest as Request, GroupCoordinatorResponse as Response, Refusal,
@@ -15,9 +18,6 @@ use protocol::messages::share_group_heartbeat::{
 };
 
 use super::modern::{Call, respond_to_describe, respond_to_heartbeat};
-use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 pub async fn heartbeat(
     shard: Rc<Shard>,

@@ -3,6 +3,9 @@
 use std::collections::HashSet;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use coordinator::group::GroupType;
 use coordinator::group::request::{
     GroupCoordinatorRequest as Request, GroupCoordinatorResponse as Response, Refusal,
@@ -17,9 +20,6 @@ use protocol::messages::streams_group_heartbeat::{
 
 use super::modern::{Call, respond_to_describe, respond_to_heartbeat};
 use super::streams_topics;
-use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// The topics of a subtopology of either API.
 macro_rules! names {

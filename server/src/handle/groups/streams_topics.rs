@@ -2,18 +2,18 @@
 
 use std::borrow::Cow;
 
+use broker::authorizer::{AclOperation, AclResource};
+use broker::shard::METADATA_SHARD;
+use cluster::inter_broker::forwarding::auto_topic_creation::create_as_given;
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::topics::create::NewTopic;
 use controller::topics::{CommitOrValidate, RECORDS_PER_REQUEST_MAX};
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 use protocol::error::ErrorCode;
 use protocol::messages::create_topics::CreatableTopic;
 
 use super::modern::Call;
-use crate::authorizer::{AclOperation, AclResource};
-use crate::inter_broker::forwarding::auto_topic_creation::create_as_given;
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::shard::METADATA_SHARD;
 
 /// The topics that a status names.
 const LISTED_MAX: usize = 3;

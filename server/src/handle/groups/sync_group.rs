@@ -3,15 +3,15 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use bytes::Bytes;
 use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// The first version with the protocol of the group (KIP-559).
 const PROTOCOL_SINCE: i16 = 5;

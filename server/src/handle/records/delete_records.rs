@@ -4,6 +4,14 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::authorizer::{AclOperation, RequestAuthorizer};
+use broker::partition_walker::{PartitionWalker, Step};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::{authorized_topic, partition_key};
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::{METADATA_SHARD, Shard};
+use broker::shard_requests::delete_records::{DeleteRecordsShardRequest, DeleteRecordsTarget};
+use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use protocol::messages::delete_records::in_frame::{DeleteRecordsRequest, DeleteRecordsTopic};
@@ -14,15 +22,7 @@ use protocol::messages::delete_records::{
 use protocol::topic_name;
 use protocol::wire::WireEncoder;
 
-use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::partition_walker::{PartitionWalker, Step};
-use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::maintenance::checkpoints::WriteCheckpointsShardRequest;
-use crate::partition::TopicIdPartition;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::{METADATA_SHARD, Shard};
-use crate::shard_requests::delete_records::{DeleteRecordsShardRequest, DeleteRecordsTarget};
 
 /// The low watermark in the response for a partition with an error.
 const NO_LOW_WATERMARK: i64 = -1;

@@ -5,8 +5,15 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::{authorized_topic, partition_key};
+use broker::shard::Shard;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard_requests::split_by_shard::PartitionsByShard;
 use controller::{ApiError, ErrorMessageBudget, MetadataImage};
 use engine::ActiveProducer;
+use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use protocol::messages::describe_producers::{
@@ -15,14 +22,7 @@ use protocol::messages::describe_producers::{
 };
 use protocol::topic_name;
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
-use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::partition::TopicIdPartition;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 type ActiveProducersResult = Result<Vec<ActiveProducer>, ApiError>;
 

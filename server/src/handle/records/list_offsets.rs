@@ -4,8 +4,17 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::authorizer::{AclOperation, RequestAuthorizer};
+use broker::partition_walker::{PartitionWalker, Step, yield_between_steps};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::{authorized_topic, partition_key};
+use broker::shard::Shard;
+use broker::shard_requests::fetch_records::FetchIsolation;
+use broker::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
+use broker::shard_requests::remote_reads::search::Deadline;
 use controller::image::TopicImage;
 use engine::{ListOffsetsQuery, TimestampAndOffset};
+use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use protocol::messages::list_offsets::in_frame::{ListOffsetsRequest, ListOffsetsTopic};
@@ -16,16 +25,7 @@ use protocol::messages::list_offsets::{
 use protocol::wire::WireEncoder;
 
 use super::list_offsets_v0::list_segment_offsets;
-use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::handle::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
-use crate::handle::partition_walker::{PartitionWalker, Step, yield_between_steps};
-use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::partition::TopicIdPartition;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
-use crate::shard_requests::fetch_records::FetchIsolation;
-use crate::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
-use crate::shard_requests::remote_reads::search::Deadline;
 
 /// The id in place of a broker's. Tools that compare replicas have another negative one.
 const CONSUMER: i32 = -1;

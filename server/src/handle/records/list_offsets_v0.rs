@@ -3,6 +3,14 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, RequestAuthorizer};
+use broker::partition_walker::{PartitionWalker, Step};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::authorized_topic;
+use broker::shard::Shard;
+use broker::shard_requests::segment_offsets::{
+    ListOffsetsV0PartitionQuery, ListOffsetsV0ShardRequest,
+};
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use protocol::messages::list_offsets::in_frame::{ListOffsetsRequest, ListOffsetsTopic};
@@ -13,14 +21,6 @@ use protocol::messages::list_offsets::{
 use protocol::wire::WireEncoder;
 
 use super::list_offsets::{ListOffsetsDuplicateBitmap, target};
-use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::partition_walker::{PartitionWalker, Step};
-use crate::handle::request_fields::authorized_topic;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
-use crate::shard_requests::segment_offsets::{
-    ListOffsetsV0PartitionQuery, ListOffsetsV0ShardRequest,
-};
 
 type SegmentOffsetsResult = Result<Vec<Offset>, ErrorCode>;
 

@@ -2,6 +2,14 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, RequestAuthorizer};
+use broker::partition_walker::{PartitionWalker, Step};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::{authorized_topic, partition_key};
+use broker::shard::Shard;
+use broker::shard_requests::offset_lookup::{
+    EpochEndOffsetPartitionQuery, EpochEndOffsetsShardRequest,
+};
 use engine::LeaderEpochEnd;
 use protocol::error::ErrorCode;
 use protocol::ids::LeaderEpoch;
@@ -13,15 +21,6 @@ use protocol::messages::offset_for_leader_epoch::{
     OffsetForLeaderTopicResult,
 };
 use protocol::wire::WireEncoder;
-
-use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::partition_walker::{PartitionWalker, Step};
-use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
-use crate::shard_requests::offset_lookup::{
-    EpochEndOffsetPartitionQuery, EpochEndOffsetsShardRequest,
-};
 
 type EpochEndResult = Result<Option<LeaderEpochEnd>, ErrorCode>;
 

@@ -7,6 +7,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use broker::shard::Shard;
 use controller::acls::{
     AclBinding, AclCreateOrDelete, AclCreateOrDeleteBatch, AclFilter, KraftOrZkAuthorizerKind,
 };
@@ -24,9 +27,6 @@ use protocol::messages::describe_acls::{
 
 use crate::admin::{self, RejectedPatterns};
 use crate::handle::error_fields::{code_of, message_of};
-use crate::handle::partition_walker::yield_between_steps;
-use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
-use crate::shard::Shard;
 
 /// The message of Kafka's controller, which differs from the broker's.
 const NO_AUTHORIZER: &str = "No Authorizer is configured.";

@@ -7,12 +7,20 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::metadata::change::MetadataChangeShardRequest;
 use config::delegation_tokens::DelegationTokenSettings;
 use config::listeners::SecurityProtocol;
 use controller::delegation_tokens::{
     self as decide, DelegationToken, DelegationTokenRenewOrExpire, NewDelegationToken, RENEWERS_MAX,
 };
 use controller::image::METADATA_VERSION;
+use logging::feature_off;
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
+use node::{clock, delegation_tokens, entropy};
 use protocol::error::ErrorCode;
 use protocol::messages::create_delegation_token::{
     CreateDelegationTokenRequest, CreateDelegationTokenResponse,
@@ -29,17 +37,7 @@ use protocol::messages::renew_delegation_token::{
 };
 use security::principal::KafkaPrincipal;
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::clock;
-use crate::delegation_tokens;
-use crate::entropy;
 use crate::handle::{error_responses, forward};
-use crate::logging::feature_off;
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
 
 const USER: &str = "User";
 const NEVER_MS: i64 = -1;

@@ -4,12 +4,11 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use protocol::error::ErrorCode;
 use protocol::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use protocol::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
-
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 pub async fn sasl_handshake(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.body(SaslHandshakeRequest::decode)?;

@@ -2,8 +2,13 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::RequestAuthorizer;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use coordinator::share::state::Refusal;
 use coordinator::share::window::parse_acks;
+use node::TopicIdPartition;
+use node::state::share_sessions::INITIAL_EPOCH;
 use protocol::error::ErrorCode;
 use protocol::messages::share_acknowledge::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeRequest,
@@ -11,11 +16,6 @@ use protocol::messages::share_acknowledge::{
 };
 
 use super::{Call, Leaders, Named, ack_types};
-use crate::authorizer::RequestAuthorizer;
-use crate::node::share_sessions::INITIAL_EPOCH;
-use crate::partition::TopicIdPartition;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 use crate::share::Settings;
 
 pub async fn handle(

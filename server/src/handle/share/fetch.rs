@@ -8,23 +8,23 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use broker::authorizer::RequestAuthorizer;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::{Shard, ShardId};
+use broker::shard_requests::delayed_fetch::{Next, WatchGuard, read_until_enough};
+use broker::shard_requests::fetch_records::FirstBatch;
+use broker::shard_requests::fetch_watchers::WakeAfter;
 use coordinator::share::state::Refusal;
 use coordinator::share::window::{Demand, Mode, parse_acks};
+use node::TopicIdPartition;
+use node::state::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Session};
 use protocol::error::ErrorCode;
 use protocol::messages::share_fetch::{ShareFetchRequest, ShareFetchResponse};
-use response::Response;
 
 use super::{Call, Named, ack_types, invalid};
-use crate::authorizer::RequestAuthorizer;
-use crate::node::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Session};
-use crate::partition::TopicIdPartition;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{Shard, ShardId};
-use crate::shard_requests::delayed_fetch::{Next, WatchGuard, read_until_enough};
-use crate::shard_requests::fetch_records::FirstBatch;
-use crate::shard_requests::fetch_watchers::WakeAfter;
 use crate::share::acquire::{Acquire, Budget, Fetched};
 use crate::share::{Settings, close_sessions};
+use response::Response;
 
 /// A fetch whose session is open.
 struct Fetch {

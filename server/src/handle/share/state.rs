@@ -3,15 +3,15 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use broker::shard::Shard;
 use coordinator::group::share::PARTITIONS_MAX;
 use coordinator::share::state::{Refusal, merge_repeats};
 use coordinator::share::wire::Codec;
 use protocol::error::ErrorCode;
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::share_state;
-use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
-use crate::shard::Shard;
 
 /// The partitions that are served in one turn of the shard.
 const CHUNK_PARTITIONS: usize = 512;

@@ -4,12 +4,11 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use broker::shard::Shard;
 use controller::{ApiError, MetadataImage};
+use logging::rate_limit::LineLimit;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
-
-use crate::logging::rate_limit::LineLimit;
-use crate::shard::Shard;
 
 /// Less than the 30 s after which clients close the connection, and would not learn the reason.
 const TIMEOUT_MAX: Duration = Duration::from_secs(25);

@@ -4,9 +4,15 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::execution_mode;
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::ApiError;
 use controller::topics::create_partitions::{CreatePartitionsResults, PartitionIncrease, grow};
 use controller::topics::{CommitOrValidate, RECORDS_PER_REQUEST_MAX};
+use node::entropy::random_u64;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::create_partitions::in_frame::{
@@ -17,15 +23,9 @@ use protocol::messages::create_partitions::{
 };
 
 use crate::admin;
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::entropy::random_u64;
 use crate::handle::change_chunks::AdminRequestChunkIterator;
 use crate::handle::error_fields::{code_of, message_of};
-use crate::handle::request_fields::execution_mode;
 use crate::handle::topics::change_deadline::TopicAdminRequestDeadline;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
 
 pub async fn handle(
     shard: Rc<Shard>,

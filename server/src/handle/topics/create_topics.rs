@@ -5,6 +5,11 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::execution_mode;
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::ApiError;
 use controller::config_source::ConfigEntry;
 use controller::topics::create::{
@@ -22,13 +27,8 @@ use protocol::topic_name;
 use protocol::wire::LazilyDecodedWireArray;
 
 use crate::admin;
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::change_chunks::AdminRequestChunkIterator;
-use crate::handle::request_fields::execution_mode;
 use crate::handle::topics::change_deadline::TopicAdminRequestDeadline;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// The number of settings that are read of one topic. Since fewer exist, a longer list contains an
 /// unknown or duplicate one among them.

@@ -3,6 +3,11 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use broker::authorizer::RequestAuthorizer;
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::ApiError;
 use controller::topics::delete::{TopicDeletionResult, TopicToDelete, delete};
 use protocol::error::ErrorCode;
@@ -14,14 +19,9 @@ use protocol::messages::delete_topics::{
 use protocol::wire::WireEncoder;
 
 use crate::admin;
-use crate::authorizer::RequestAuthorizer;
 use crate::handle::change_chunks::AdminRequestChunkIterator;
-use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::topics::change_deadline::TopicAdminRequestDeadline;
 use crate::handle::topics::deletion_authorizer::DeleteTopicsAuthorizer;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// The first version that may identify topics by id.
 const BY_ID_SINCE: i16 = 6;

@@ -3,12 +3,11 @@
 //! Kafka's two modes differ. With KRaft, Delete on the cluster covers all topics, and a deletion by name
 //! needs Describe too. With ZooKeeper, a deletion by id needs it.
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::shard::Shard;
 use controller::topics::delete::{TopicDeletionResult, TopicToDelete};
 use controller::{ApiError, MetadataImage};
 use protocol::error::ErrorCode;
-
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::shard::Shard;
 
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 

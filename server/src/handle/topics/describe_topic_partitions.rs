@@ -5,8 +5,13 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use controller::image::{PartitionImage, TopicImage};
 use controller::zk_broker::wire_topic_id;
+use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
 use protocol::messages::describe_topic_partitions::{
@@ -15,13 +20,8 @@ use protocol::messages::describe_topic_partitions::{
 };
 use protocol::topic_name;
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::authorized_operations;
-use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::topics::reachable_brokers::BrokersReachableByClients;
-use crate::partition::TopicIdPartition;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// Handles a DescribeTopicPartitions request. If the cursor is invalid, each topic gets the error.
 pub async fn handle(

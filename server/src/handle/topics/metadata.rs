@@ -6,11 +6,20 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use broker::shard::{METADATA_SHARD, Shard};
+use cluster::inter_broker::forwarding::auto_topic_creation;
+use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::image::{MetadataImage, PartitionImage, TopicImage};
 use controller::topics::CommitOrValidate;
 use controller::topics::internal::new_topic;
 use controller::zk_broker::wire_topic_id;
 use engine::TopicPartition;
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
+use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
 use protocol::messages::metadata::in_frame::MetadataRequest;
@@ -21,20 +30,11 @@ use protocol::messages::metadata::{
 use protocol::topic_name;
 use protocol::wire::{LazilyDecodedWireArray, WireEncoder};
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::authorized_operations;
 use crate::handle::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
-use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::topics::reachable_brokers::{
     BrokersReachableByClients, await_first_controller, controller_for_clients,
 };
-use crate::inter_broker::forwarding::auto_topic_creation;
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::partition::TopicIdPartition;
-use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// The first version that may identify topics by id.
 const BY_ID_SINCE: i16 = 12;

@@ -3,14 +3,13 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use broker::shard::Shard;
 use controller::image::{MetadataImage, PartitionImage};
+use node::TopicIdPartition;
+use node::entropy::random_u64;
+use node::state::AdvertisedBrokerAddress;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
-
-use crate::entropy::random_u64;
-use crate::node::AdvertisedBrokerAddress;
-use crate::partition::TopicIdPartition;
-use crate::shard::Shard;
 
 /// For this long after its registration in ZooKeeper, a broker expects to learn of a controller.
 const FIRST_CONTROLLER_WITHIN: Duration = Duration::from_secs(10);

@@ -3,17 +3,18 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::txn_producer;
+use broker::shard::Shard;
+use broker::shard::coordinator_partition::partition_of;
 use coordinator::transaction::{TransactionVersion, TxnCoordinatorRequest, TxnTopicPartition};
 use protocol::error::ErrorCode;
 use protocol::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use protocol::topic_name::CONSUMER_OFFSETS;
 
 use super::init_producer_id::supported_error;
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::{internal_topic, transactions};
-use crate::handle::request_fields::txn_producer;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
@@ -43,7 +44,7 @@ async fn add(
     authorizer.check(AclOperation::Read, AclResource::Group(&body.group_id))?;
     // The topic may not exist yet.
     internal_topic::ensure(shard, CONSUMER_OFFSETS).await?;
-    let key = internal_topic::partition_of(shard, CONSUMER_OFFSETS, &body.group_id)?;
+    let key = partition_of(shard, CONSUMER_OFFSETS, &body.group_id)?;
     let offsets = TxnTopicPartition {
         topic: CONSUMER_OFFSETS.into(),
         partition: key.partition,

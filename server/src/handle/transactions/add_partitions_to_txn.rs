@@ -7,9 +7,15 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::{partition_key, txn_producer};
+use broker::shard::{STEPS_MAX, Shard};
 use coordinator::transaction::{
     TransactionVersion, TxnCoordinatorRequest, TxnCoordinatorResponse, TxnTopicPartition,
 };
+use node::metrics::requests::RequestTypeMetricLabel;
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
 use protocol::messages::add_partitions_to_txn::{
@@ -20,13 +26,7 @@ use protocol::messages::add_partitions_to_txn::{
 use protocol::topic_name;
 
 use super::init_producer_id::supported_error;
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions;
-use crate::handle::partition_walker::yield_between_steps;
-use crate::handle::request_fields::{partition_key, txn_producer};
-use crate::metrics::requests::RequestTypeMetricLabel;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{STEPS_MAX, Shard};
 
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;

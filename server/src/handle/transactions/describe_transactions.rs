@@ -5,17 +5,17 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use coordinator::transaction::{TxnCoordinatorRequest, TxnCoordinatorResponse};
 use protocol::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionState,
 };
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
-use crate::handle::partition_walker::yield_between_steps;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 pub async fn handle(
     shard: Rc<Shard>,

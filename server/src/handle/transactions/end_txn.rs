@@ -2,16 +2,16 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::txn_producer;
+use broker::shard::Shard;
 use coordinator::transaction::{TransactionVersion, TxnCoordinatorRequest, TxnCoordinatorResponse};
 use protocol::batch::control::TransactionResult;
 use protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 use super::init_producer_id::supported_error;
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions;
-use crate::handle::request_fields::txn_producer;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;

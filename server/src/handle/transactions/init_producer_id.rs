@@ -3,18 +3,18 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::txn_producer;
+use broker::shard::Shard;
 use coordinator::state_machine::ProducerIdAndEpoch;
 use coordinator::transaction::{TxnCoordinatorRequest, TxnCoordinatorResponse};
 use protocol::error::ErrorCode;
 use protocol::ids::{ProducerEpoch, ProducerId};
 use protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::producer_ids::ProducerIdManager;
 use crate::coordination::transactions;
-use crate::handle::request_fields::txn_producer;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 4;

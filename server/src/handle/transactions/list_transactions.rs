@@ -2,9 +2,14 @@
 
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::shard::Shard;
 use coordinator::transaction::{
     ListTransactionsFilter, TxnCoordinatorRequest, TxnCoordinatorResponse,
 };
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
 use protocol::messages::list_transactions::{
@@ -13,13 +18,8 @@ use protocol::messages::list_transactions::{
 use protocol::topic_name::TRANSACTION_STATE;
 use security::re2_pattern;
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions::Transactions;
 use crate::coordination::{call_coordinators, internal_topic};
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
 
 pub async fn handle(
     shard: Rc<Shard>,

@@ -5,6 +5,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::partition_walker::yield_between_steps;
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::{authorized_topic, partition_key, txn_producer};
+use broker::shard::Shard;
+use broker::transaction::ProduceTransaction;
 use coordinator::group::request::{
     GroupCoordinatorRequest, GroupCoordinatorResponse, TxnOffsetCommitWithSizeLimit,
 };
@@ -15,14 +21,8 @@ use protocol::messages::txn_offset_commit::{
     TxnOffsetCommitResponseTopic,
 };
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::handle::groups::offset_commit::batch_bytes_max;
-use crate::handle::partition_walker::yield_between_steps;
-use crate::handle::request_fields::{authorized_topic, partition_key, txn_producer};
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::Shard;
-use crate::transaction::ProduceTransaction;
 
 /// The first version whose clients retry while the coordinator is loading.
 const LOADING_KNOWN_SINCE: i16 = 2;

@@ -4,7 +4,13 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
+use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::request::{ApiRequest, RequestOutcome};
+use broker::request_fields::txn_producer;
+use broker::shard::{STEPS_MAX, Shard};
 use coordinator::transaction::TransactionVersion;
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
@@ -13,14 +19,8 @@ use protocol::messages::write_txn_markers::{
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::append_markers;
 use crate::coordination::append_markers::TxnMarker;
-use crate::handle::request_fields::txn_producer;
-use crate::logging::rate_limit::LineLimit;
-use crate::logging::text::Quoted;
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{STEPS_MAX, Shard};
 
 /// Handles a WriteTxnMarkers request. The coordinator sends its next markers after the response, so
 /// all markers are written at the same time.

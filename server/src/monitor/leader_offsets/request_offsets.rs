@@ -9,6 +9,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use broker::inter_broker::broker_connection::{
+    BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT, error_of,
+};
+use broker::inter_broker::endpoint::endpoint_of;
+use broker::shard::Shard;
+use logging::rate_limit::LineLimit;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
@@ -21,12 +27,6 @@ use protocol::messages::offset_for_leader_epoch::{
 };
 
 use super::{PartitionHighWatermarkQuery, PeerBrokerTopicHighWatermarks};
-use crate::inter_broker::broker_connection::{
-    BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT, error_of,
-};
-use crate::inter_broker::endpoint::endpoint_of;
-use crate::logging::rate_limit::LineLimit;
-use crate::shard::Shard;
 
 /// Requests are sent one after the other, and each is little work for both brokers.
 const PARTITIONS_PER_REQUEST_MAX: usize = 512;

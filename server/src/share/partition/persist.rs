@@ -7,21 +7,21 @@ use std::cell::{Cell, RefCell};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use broker::shard_requests::fetch_records::FetchIsolation;
+use broker::shard_requests::offset_lookup::{self, ListOffsetsPartitionQuery};
+use broker::shard_requests::remote_reads::search::Deadline;
 use controller::group_config::OffsetReset;
 use coordinator::share::state::{AVAILABLE, Key, Operation, Refusal, Request, State};
 use coordinator::share::window::Window;
 use engine::ListOffsetsQuery;
+use logging::text::Quoted;
+use node::clock;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 use ring::event::LocalNotify;
 
 use super::{Confirm, SharePartition};
-use crate::clock;
 use crate::coordination::share_state;
-use crate::logging::text::Quoted;
-use crate::shard_requests::fetch_records::FetchIsolation;
-use crate::shard_requests::offset_lookup::{self, ListOffsetsPartitionQuery};
-use crate::shard_requests::remote_reads::search::Deadline;
 
 /// The wait after a failure.
 const BACKOFF: Duration = Duration::from_millis(200);

@@ -3,6 +3,9 @@
 use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
 
+use broker::partition::kafka_error;
+use broker::shard_requests::fetch_records::FirstBatch;
+use broker::shard_requests::record_slice::RecordSlice;
 use coordinator::share::window::{Acquired, Batch, Demand};
 use engine::{AbortedTransaction, LogReadError, LogReadRange, SliceBatch};
 use protocol::error::ErrorCode;
@@ -10,9 +13,6 @@ use protocol::ids::{Offset, ProducerId};
 
 use super::SharePartition;
 use super::slice::Found;
-use crate::partition::kafka_error;
-use crate::shard_requests::fetch_records::FirstBatch;
-use crate::shard_requests::record_slice::RecordSlice;
 
 /// The headers that one read looks at.
 const BATCHES_MAX: usize = 2_048;

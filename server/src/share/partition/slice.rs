@@ -5,16 +5,16 @@
 
 use std::io;
 
+use broker::partition::fetch_watcher::FetchWatcher;
+use broker::partition::kafka_error;
+use broker::shard_requests::fetch_records::FetchIsolation;
+use broker::shard_requests::record_slice::RecordSlice;
+use broker::shard_requests::remote_reads::{RemoteRead, RemoteReads, RemoteRecords, add_aborted};
 use engine::{AbortedTransaction, LogReadError, LogReadRange, ReadyOrPendingLogRead};
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
 use super::SharePartition;
-use crate::partition::fetch_watcher::FetchWatcher;
-use crate::partition::kafka_error;
-use crate::shard_requests::fetch_records::FetchIsolation;
-use crate::shard_requests::record_slice::RecordSlice;
-use crate::shard_requests::remote_reads::{RemoteRead, RemoteReads, RemoteRecords, add_aborted};
 
 /// A fetch acquires few records however many bytes it allows, and a read looks at the headers of all that it returns.
 const REMOTE_BYTES_MAX: u32 = 1 << 20;

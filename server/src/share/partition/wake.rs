@@ -7,11 +7,11 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use broker::partition::fetch_watcher::FetchWatcher;
 use protocol::ids::Offset;
 use ring::event::{LocalNotify, first_of};
 
 use super::SharePartition;
-use crate::partition::fetch_watcher::FetchWatcher;
 
 /// The next fetch is woken if the last has not read by then. It may have ended, or have enough from other partitions.
 const READ_WITHIN: Duration = Duration::from_millis(2);

@@ -1,15 +1,15 @@
 //! Consumers that read from a follower in their rack (KIP-392), with the requests that they send.
 
+use broker::inter_broker::broker_connection::{
+    BrokerConnection as Link, PendingInterBrokerResponse,
+};
+use broker::inter_broker::endpoint::endpoint_of;
+use broker::shard_requests::fetch_wakeups::FetchWakeups;
 use protocol::batch::BatchIter;
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use protocol::wire::Records;
 
 use super::*;
-use crate::inter_broker::broker_connection::{
-    BrokerConnection as Link, PendingInterBrokerResponse,
-};
-use crate::inter_broker::endpoint::endpoint_of;
-use crate::shard_requests::fetch_wakeups::FetchWakeups;
 
 const RACK_AWARE: [(&str, &str); 1] = [(
     "replica.selector.class",

@@ -1,7 +1,8 @@
 //! What a broker does if the controller is unavailable, rejects its requests or does not decide.
 
+use cluster::inter_broker::controller_client::controlled_shutdown;
+
 use super::*;
-use crate::inter_broker::controller_client::controlled_shutdown;
 
 #[test]
 fn changes_of_in_sync_replicas_are_repeated_until_the_controller_decides() {

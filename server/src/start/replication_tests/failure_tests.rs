@@ -4,9 +4,10 @@
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
+use broker::partition::OpenPartitionArgs;
+
 use super::*;
 use crate::log_dir_moves::{LogDirMoves, LogDirMovesShardRequest, RequestedLogDirMove};
-use crate::partition::OpenPartitionArgs;
 
 const SECOND: TopicIdPartition = TopicIdPartition {
     topic_id: TOPIC,

@@ -3,18 +3,18 @@
 use std::pin::pin;
 use std::task::{Context, Waker};
 
+use broker::shard_requests::fetch_records::{
+    ClientFormats, FetchIsolation, FetchShardRequest, FetchingReplica, FirstBatch, LogReadResult,
+    PartitionToFetch, ReadAttempt,
+};
+use broker::shard_requests::follower_fetch_sessions::{FollowerFetchShardRequest, SessionKey};
+use broker::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
+use broker::shard_requests::readable_replicas::ReadableReplicas;
+use broker::shard_requests::remote_reads::search::Deadline;
 use engine::{ListOffsetsQuery, TimestampAndOffset};
 use protocol::ids::TimestampMs;
 
 use super::*;
-use crate::shard_requests::fetch_records::{
-    ClientFormats, FetchIsolation, FetchShardRequest, FetchingReplica, FirstBatch, LogReadResult,
-    PartitionToFetch, ReadAttempt,
-};
-use crate::shard_requests::follower_fetch_sessions::{FollowerFetchShardRequest, SessionKey};
-use crate::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
-use crate::shard_requests::readable_replicas::ReadableReplicas;
-use crate::shard_requests::remote_reads::search::Deadline;
 
 impl TestNode {
     async fn find(&self, query: ListOffsetsQuery) -> Result<Option<TimestampAndOffset>, ErrorCode> {

@@ -1,11 +1,11 @@
 //! Followers of logs with messages of formats 0 and 1, which have no leader epochs.
 
+use broker::partition::append_as_follower::FetchedRecords;
 use protocol::batch::Compression;
 use protocol::ids::TimestampMs;
 use protocol::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
 
 use super::*;
-use crate::partition::append_as_follower::FetchedRecords;
 
 fn wrapper(offsets: std::ops::Range<i64>, value: &[u8]) -> Vec<u8> {
     let mut builder = LegacyRecordSetBuilder::new(LegacyMagic::V1, Compression::Gzip, None);

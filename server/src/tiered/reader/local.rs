@@ -3,16 +3,17 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use broker::partition::Partition;
+use broker::partition::fetch_watcher::FetchWatcher;
+use broker::shard::Shard;
+use broker::shard::messaging::{ShardRequest, ShardResponseSender};
 use engine::{LogReadRange, ReadyOrPendingLogRead};
+use node::TopicIdPartition;
+use node::state::remote_logs::Cursor;
 use protocol::error::ErrorCode;
 use ring::event::oneshot;
 
 use super::{CHUNK_BYTES, on_batches, on_error, on_log_start, on_truncation};
-use crate::node::remote_logs::Cursor;
-use crate::partition::fetch_watcher::FetchWatcher;
-use crate::partition::{Partition, TopicIdPartition};
-use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::tiered::{Error, remote};
 
 /// How soon an idle task notices that its cursor was reset.

@@ -3,6 +3,10 @@
 use std::collections::HashMap;
 use std::time::Instant;
 
+use broker::inter_broker::broker_connection::error_of;
+use broker::shard::Shard;
+use node::TopicIdPartition;
+use node::state::remote_logs::Cursor;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
@@ -17,10 +21,6 @@ use protocol::wire::{Records, WireEncoder};
 
 use super::{CHUNK_BYTES, INTERVAL, on_batches, on_error, on_log_start, on_truncation};
 use crate::coordination::internal_topic;
-use crate::inter_broker::broker_connection::error_of;
-use crate::node::remote_logs::Cursor;
-use crate::partition::TopicIdPartition;
-use crate::shard::Shard;
 use crate::tiered::{Error, Tiered, remote, succeeded};
 
 const LATEST: i64 = -1;

@@ -6,11 +6,11 @@ use client::{
     ClientTopicPartition, GroupMemberDescription, assigned_partitions_of, share_groups,
     streams_groups,
 };
+use logging::text::Quoted;
 use protocol::messages::list_groups::ListedGroup;
 use protocol::messages::{
     consumer_group_describe, describe_groups, share_group_describe, streams_group_describe,
 };
-use server::logging::text::Quoted;
 
 use super::describe::GroupDescription;
 use super::{MemberTasks, WebConsoleGroupDetails};

@@ -6,9 +6,14 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::inter_broker::broker_connection::error_of;
+use broker::request::ApiRequest;
+use broker::shard::Shard;
 use bytes::Bytes;
+use cluster::inter_broker::forwarding::ForwardingError;
 use controller::ApiError;
 use controller::image::ConfigResourceType;
+use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::messages::{alter_configs as whole, incremental_alter_configs as single};
@@ -21,11 +26,6 @@ use super::{
 use crate::handle::configs::listener_stores;
 use crate::handle::error_fields::invalid_request;
 use crate::handle::forward;
-use crate::inter_broker::broker_connection::error_of;
-use crate::inter_broker::forwarding::ForwardingError;
-use crate::node::kraft_status::KraftBrokerStatus;
-use crate::request::ApiRequest;
-use crate::shard::Shard;
 
 /// The controller's results by the type and name of their resources.
 type ForwardedAlterConfigsResults = HashMap<(i8, String), Result<(), ApiError>>;

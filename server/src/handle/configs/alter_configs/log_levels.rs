@@ -1,11 +1,11 @@
 //! Alters the resource of type BROKER_LOGGER.
 
 use controller::ApiError;
+use logging::levels;
+use node::SharedNodeState;
 
 use super::{BROKER_LOGGER, FullOrIncrementalConfigs, ResourceConfigChanges, single_changes};
 use crate::handle::error_fields::invalid_request;
-use crate::logging::levels;
-use crate::node::SharedNodeState;
 
 /// Changes the log levels of this process, which are not part of the metadata.
 pub(super) fn alter_log_levels(

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use broker::fetch::response::{piece_of, records_of};
+use broker::request::RequestOutcome;
+use broker::shard_requests::record_slice::RecordSlice;
 use coordinator::share::state::Refusal;
+use node::TopicIdPartition;
+use node::metrics::topics::{TopicCounterKind, TopicCounters};
 use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::share_fetch::{
     AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchResponse,
     ShareFetchableTopicResponse,
 };
 
-use crate::handle::records::fetch::response::{piece_of, records_of};
 use crate::handle::share::{Call, Leaders};
-use crate::metrics::topics::{TopicCounterKind, TopicCounters};
-use crate::partition::TopicIdPartition;
-use crate::request::RequestOutcome;
-use crate::shard_requests::record_slice::RecordSlice;
 use crate::share::acquire::Fetched;
 
 pub struct Response<'a> {

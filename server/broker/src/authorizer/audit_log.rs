@@ -1,0 +1,133 @@
+//! The lines of the logger `kafka.authorizer.logger`. Monitoring systems parse them, so each of Kafka's
+//! authorizers keeps its own wording.
+//!
+//! A denial is logged at INFO, a granted request at DEBUG, and a check that only filters at TRACE.
+
+use std::fmt;
+
+use controller::acls::{
+    AclDecision, AclOperation, KraftOrZkAuthorizerKind, ResourceType, host_text,
+};
+use logging::levels::AUTHORIZER;
+use logging::rate_limit::LineLimit;
+use tracing::Level;
+
+use super::AuthorizationContext;
+
+/// Ids of groups and transactions may have 32 KiB.
+const NAME_BYTES_MAX: usize = 1000;
+
+/// Any client can cause denials. One principal cannot use up the lines of all.
+static DENIALS: LineLimit = LineLimit::new(1000, 200);
+
+/// The results of a check that are logged above TRACE.
+#[derive(Clone, Copy)]
+pub(super) enum AclResultLoggingPolicy {
+    Both,
+    Allowed,
+    Neither,
+}
+
+/// A check and its result.
+pub(super) struct AuditedAclCheck<'a> {
+    pub operation: AclOperation,
+    pub resource_type: ResourceType,
+    pub pattern_type: &'static str,
+    pub name: &'a str,
+    /// How often the request refers to the resource.
+    pub references: usize,
+    pub is_allowed: bool,
+    /// `None` for a super user. Only the lines of `StandardAuthorizer` show it.
+    pub decision: Option<AclDecision<'a>>,
+}
+
+/// Whether a check that is allowed may get a line.
+pub(super) fn logs_allowed() -> bool {
+    tracing::enabled!(target: AUTHORIZER, Level::DEBUG)
+}
+
+pub(super) fn log(
+    context: &AuthorizationContext,
+    action: &AuditedAclCheck<'_>,
+    audited: AclResultLoggingPolicy,
+) {
+    let line = AuthorizerAuditLogLine { context, action };
+    match (action.is_allowed, audited) {
+        (false, AclResultLoggingPolicy::Both) => {
+            if tracing::enabled!(target: AUTHORIZER, Level::INFO)
+                && let Some(more) = DENIALS.due(context.principal.as_str())
+            {
+                tracing::info!(target: AUTHORIZER, "{line}{more}");
+            }
+        }
+        (true, AclResultLoggingPolicy::Both | AclResultLoggingPolicy::Allowed) => {
+            tracing::debug!(target: AUTHORIZER, "{line}");
+        }
+        (false, AclResultLoggingPolicy::Allowed) | (_, AclResultLoggingPolicy::Neither) => {
+            tracing::trace!(target: AUTHORIZER, "{line}");
+        }
+    }
+}
+
+/// Logs the search for a topic that the client may write to, as `AclAuthorizer` does.
+pub(super) fn log_any_topic(context: &AuthorizationContext, is_allowed: bool) {
+    let action = AuditedAclCheck {
+        operation: AclOperation::Write,
+        resource_type: ResourceType::Topic,
+        pattern_type: "UNKNOWN",
+        name: "NONE",
+        references: 0,
+        is_allowed,
+        decision: None,
+    };
+    log(context, &action, AclResultLoggingPolicy::Both);
+}
+
+struct AuthorizerAuditLogLine<'a> {
+    context: &'a AuthorizationContext,
+    action: &'a AuditedAclCheck<'a>,
+}
+
+impl fmt::Display for AuthorizerAuditLogLine<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let AuthorizerAuditLogLine { context, action } = self;
+        let result = if action.is_allowed {
+            "Allowed"
+        } else {
+            "Denied"
+        };
+        write!(f, "Principal = {} is {result} ", context.principal)?;
+        match context.kind {
+            KraftOrZkAuthorizerKind::Standard => {
+                write!(f, "operation = {}", action.operation.constant_name())?
+            }
+            KraftOrZkAuthorizerKind::ZooKeeper => {
+                write!(f, "Operation = {}", action.operation.name())?
+            }
+        }
+        let (name, rest) = action
+            .name
+            .split_at(action.name.floor_char_boundary(NAME_BYTES_MAX));
+        write!(
+            f,
+            " from host = {} on resource = {}:{}:{name}{} for request = {} with resourceRefCount = {}",
+            host_text(context.address),
+            action.resource_type.name(),
+            action.pattern_type,
+            if rest.is_empty() { "" } else { "..." },
+            context.api.spec().name,
+            action.references
+        )?;
+        match (context.kind, action.decision) {
+            (KraftOrZkAuthorizerKind::ZooKeeper, _) => Ok(()),
+            (KraftOrZkAuthorizerKind::Standard, None) => f.write_str(" based on rule SuperUser"),
+            (KraftOrZkAuthorizerKind::Standard, Some(decision)) => {
+                write!(
+                    f,
+                    " based on rule {}",
+                    decision.rule(context.default_result)
+                )
+            }
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Logs the client of a SASL listener in, and lets only requests of a valid session pass.
+//!
+//! [`SaslServerSession`] decides. This file looks credentials up, sends the responses, waits after a
+//! failure and logs it. Invariant: after a failure no frame of the connection is read.
+
+mod credentials;
+pub mod stale_login;
+
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use bytes::Bytes;
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
+use node::clock;
+use node::metrics::connections::ListenerCounters;
+use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use ring::net::BytesOrFileSliceToSend;
+use security::principal::KafkaPrincipal;
+use security::sasl::{
+    SaslClockAndApiVersionsSource, SaslMechanism, SaslServerFrameAction, SaslServerRejectionReason,
+    SaslServerSession, SharedSaslListenerMechanisms,
+};
+
+use self::stale_login::StaleLogin;
+use crate::connection::ClientConnection;
+use crate::handlers;
+use crate::request::{ConnectionCloseReason, EncodedResponse};
+use crate::shard::Shard;
+
+/// The SASL state of a connection. It moves with the connection to another shard.
+pub struct SaslAuthenticator {
+    session: SaslServerSession,
+    /// A rejected token is followed by the failure of the login, and both are one failed login.
+    has_failed: bool,
+    stale: Option<StaleLogin>,
+}
+
+/// What the connection does with a frame.
+pub enum SaslFrameServeDecision {
+    /// It is a request of a valid session.
+    Serve,
+    /// It belongs to a login, and its response is queued.
+    Handled,
+    /// It has completed a login, and its response is queued.
+    Authenticated(KafkaPrincipal),
+}
+
+struct ShardSaslContext<'s>(&'s Shard);
+
+impl SaslAuthenticator {
+    pub fn new(server: SharedSaslListenerMechanisms) -> SaslAuthenticator {
+        SaslAuthenticator {
+            session: SaslServerSession::new(server),
+            has_failed: false,
+            stale: None,
+        }
+    }
+
+    /// Takes each frame of the connection, in order. After a failure it queues the end of the connection
+    /// and does not return.
+    pub async fn on_frame(
+        &mut self,
+        shard: &Shard,
+        connection: &ClientConnection,
+        frame: &[u8],
+    ) -> SaslFrameServeDecision {
+        let (responses, peer) = (&connection.responses, connection.peer);
+        let respond = |response: Vec<u8>| {
+            let response = vec![BytesOrFileSliceToSend::Bytes(Bytes::from(response))];
+            responses.reserve().fill(Ok(EncodedResponse::new(response)));
+        };
+        let reason = match self.session.on_frame(frame, &ShardSaslContext(shard)) {
+            SaslServerFrameAction::Serve => match self
+                .stale
+                .take()
+                .map_or(Ok(None), |it| it.check(shard, frame))
+            {
+                Ok(stale) => {
+                    self.stale = stale;
+                    return SaslFrameServeDecision::Serve;
+                }
+                Err(reason) => reason.to_owned(),
+            },
+            SaslServerFrameAction::Respond(response) => {
+                respond(response);
+                return SaslFrameServeDecision::Handled;
+            }
+            SaslServerFrameAction::Reject(response, failure) => {
+                self.count_failure(connection.listener);
+                self.log_failure(peer, &failure);
+                respond(response);
+                return SaslFrameServeDecision::Handled;
+            }
+            SaslServerFrameAction::LookUp(query) => {
+                self.stale = StaleLogin::of(shard, &query);
+                let credential = credentials::find(shard, &query).await;
+                respond(self.session.on_credential(credential));
+                return SaslFrameServeDecision::Handled;
+            }
+            SaslServerFrameAction::Authenticated(response, principal) => {
+                let name = Quoted(principal.as_str());
+                tracing::debug!(%peer, principal = %name, "a client has authenticated");
+                ListenerCounters::of(connection.listener).on_login_succeeded();
+                respond(response);
+                return SaslFrameServeDecision::Authenticated(principal);
+            }
+            SaslServerFrameAction::Fail(response, failure) => {
+                self.count_failure(connection.listener);
+                self.log_failure(peer, &failure);
+                // The delay slows down guessing, and clients that reconnect at once.
+                ring::timer::sleep(self.session.server().settings().failure_delay).await;
+                response.into_iter().for_each(respond);
+                "authentication failed".to_owned()
+            }
+            SaslServerFrameAction::Expired(principal) => format!(
+                "the SASL session of {} has expired, and the client did not re-authenticate",
+                Quoted(principal.as_str())
+            ),
+        };
+        responses.reserve().fill(Err(ConnectionCloseReason(reason)));
+        std::future::pending().await
+    }
+
+    /// Whether a login is complete, and no re-authentication is in progress.
+    pub fn is_complete(&self) -> bool {
+        self.session.is_open()
+    }
+
+    /// The largest frame, during a login.
+    pub fn frame_bytes_max(&self) -> Option<usize> {
+        let settings = self.session.server().settings();
+        (!self.is_complete()).then_some(settings.frame_bytes_max)
+    }
+
+    fn count_failure(&mut self, listener: usize) {
+        if !std::mem::replace(&mut self.has_failed, true) {
+            ListenerCounters::of(listener).on_login_failed();
+        }
+    }
+
+    fn log_failure(&self, peer: SocketAddr, failure: &SaslServerRejectionReason) {
+        static LINES: LineLimit = LineLimit::new(50, 1);
+        let Some(more) = LINES.due((peer.ip(), &failure.user, &failure.cause)) else {
+            return;
+        };
+        let user = failure.user.as_deref().map(Quoted);
+        tracing::info!(
+            %peer,
+            listener = self.session.server().settings().listener,
+            mechanism = self.session.mechanism().map(SaslMechanism::name),
+            user = user.map(tracing::field::display),
+            cause = %Quoted(&failure.cause),
+            "a client failed to authenticate{more}"
+        );
+    }
+}
+
+impl SaslClockAndApiVersionsSource for ShardSaslContext<'_> {
+    fn now(&self) -> Instant {
+        ring::timer::now()
+    }
+
+    fn wall_clock_ms(&self) -> i64 {
+        clock::now_ms().0
+    }
+
+    fn api_versions(
+        &self,
+        request: &ApiVersionsRequest<'_>,
+        version: i16,
+    ) -> ApiVersionsResponse<'static> {
+        handlers::of(self.0).api_versions(self.0, request, version)
+    }
+}

@@ -1,0 +1,184 @@
+//! Sends the responses of a connection in the order of its requests.
+//!
+//! Invariant: a response is sent after all earlier requests have completed.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use node::metrics::requests::{
+    CompletedRequestTimes, HandlerMetricLabelAndRemoteTime, RunningRequestTimes,
+};
+use ring::event::LocalNotify;
+
+use crate::request::{ConnectionCloseReason, RequestOutcome};
+
+/// The outcome of a request, until it is sent.
+pub struct QueuedResponse {
+    pub outcome: RequestOutcome,
+    /// `None` if no handler has completed, as for the frames of a login.
+    pub times: Option<CompletedRequestTimes>,
+}
+
+/// The responses of one connection, with a slot for each request in flight.
+#[derive(Default)]
+pub struct ResponseQueue {
+    slots: RefCell<VecDeque<Option<QueuedResponse>>>,
+    /// The number of the request at the front.
+    front: Cell<u64>,
+    changed: LocalNotify,
+    drained: LocalNotify,
+}
+
+/// The slot for one response. If it is dropped without one, the connection is closed.
+pub struct ResponseSlot {
+    queue: Rc<ResponseQueue>,
+    number: u64,
+    filled: bool,
+}
+
+impl ResponseQueue {
+    /// Reserves the slot for the next response.
+    pub fn reserve(self: &Rc<Self>) -> ResponseSlot {
+        let mut slots = self.slots.borrow_mut();
+        slots.push_back(None);
+        let number = self.front.get() + slots.len() as u64 - 1;
+        ResponseSlot {
+            queue: self.clone(),
+            number,
+            filled: false,
+        }
+    }
+
+    /// Whether no request is in flight.
+    pub fn is_empty(&self) -> bool {
+        self.slots.borrow().is_empty()
+    }
+
+    /// Waits until fewer than `requests` are in flight.
+    pub async fn wait_below(&self, requests: usize) {
+        while self.slots.borrow().len() >= requests {
+            self.drained.wait().await;
+        }
+    }
+
+    /// The number of requests so far.
+    pub fn begun(&self) -> u64 {
+        self.front.get() + self.slots.borrow().len() as u64
+    }
+
+    /// Waits until the first `requests` of the connection have completed.
+    pub async fn wait_for_responses(&self, requests: u64) {
+        while self.front.get() < requests {
+            self.drained.wait().await;
+        }
+    }
+
+    /// Waits for outcomes that can be sent, and returns them in order.
+    pub async fn ready(&self) -> Vec<QueuedResponse> {
+        loop {
+            let ready = self.take_ready();
+            if !ready.is_empty() {
+                self.drained.notify();
+                return ready;
+            }
+            self.changed.wait().await;
+        }
+    }
+
+    fn take_ready(&self) -> Vec<QueuedResponse> {
+        let mut slots = self.slots.borrow_mut();
+        let count = slots.iter().take_while(|slot| slot.is_some()).count();
+        let mut ready = Vec::with_capacity(count);
+        ready.extend((0..count).filter_map(|_| slots.pop_front().flatten()));
+        self.front.set(self.front.get() + count as u64);
+        ready
+    }
+
+    fn fill(&self, number: u64, response: QueuedResponse) {
+        let index = (number - self.front.get()) as usize;
+        let mut slots = self.slots.borrow_mut();
+        slots[index] = Some(response);
+        drop(slots);
+        if index == 0 {
+            self.changed.notify();
+        }
+    }
+}
+
+impl ResponseSlot {
+    /// Queues the outcome of a handler, whose request is counted once it is sent.
+    pub fn complete(mut self, outcome: RequestOutcome, times: RunningRequestTimes) {
+        let times = match &outcome {
+            Ok(response) => times.complete(&response.metrics),
+            Err(_) => times.complete(&HandlerMetricLabelAndRemoteTime::default()),
+        };
+        self.put(outcome, Some(times));
+    }
+
+    /// Queues the outcome of a frame that no handler got.
+    pub fn fill(mut self, outcome: RequestOutcome) {
+        self.put(outcome, None);
+    }
+
+    fn put(&mut self, outcome: RequestOutcome, times: Option<CompletedRequestTimes>) {
+        self.filled = true;
+        let response = QueuedResponse { outcome, times };
+        self.queue.fill(self.number, response);
+    }
+}
+
+impl Drop for ResponseSlot {
+    fn drop(&mut self) {
+        if !self.filled {
+            let reason = ConnectionCloseReason("its request was dropped unanswered".to_owned());
+            self.put(Err(reason), None);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ring::net::BytesOrFileSliceToSend;
+
+    use super::*;
+    use crate::request::EncodedResponse;
+
+    fn respond(text: &'static str) -> RequestOutcome {
+        Ok(EncodedResponse::new(vec![BytesOrFileSliceToSend::Bytes(
+            bytes::Bytes::from_static(text.as_bytes()),
+        )]))
+    }
+
+    fn texts(outcomes: &[QueuedResponse]) -> Vec<String> {
+        let text = |queued: &QueuedResponse| match &queued.outcome {
+            Ok(response) => match response.pieces.first() {
+                Some(BytesOrFileSliceToSend::Bytes(bytes)) => {
+                    String::from_utf8_lossy(bytes).into_owned()
+                }
+                Some(BytesOrFileSliceToSend::File { .. }) => "file".to_owned(),
+                None => "none".to_owned(),
+            },
+            Err(ConnectionCloseReason(reason)) => reason.clone(),
+        };
+        outcomes.iter().map(text).collect()
+    }
+
+    #[test]
+    fn responses_are_sent_in_request_order() {
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).expect("a ring");
+        runtime.block_on(async {
+            let queue = Rc::<ResponseQueue>::default();
+            let (first, second, third) = (queue.reserve(), queue.reserve(), queue.reserve());
+            third.fill(respond("3"));
+            first.fill(respond("1"));
+            assert_eq!(texts(&queue.ready().await), ["1"]);
+            second.fill(Ok(EncodedResponse::new(Vec::new())));
+            assert_eq!(texts(&queue.ready().await), ["none", "3"]);
+            assert!(queue.is_empty());
+            drop(queue.reserve());
+            let closed = queue.ready().await;
+            assert_eq!(texts(&closed), ["its request was dropped unanswered"]);
+        });
+    }
+}

@@ -1,0 +1,121 @@
+//! Secures a new connection as its listener requires: the TLS handshake, the principal of a certificate, and the
+//! state for a SASL login.
+
+use std::rc::Rc;
+
+use logging::text::Quoted;
+use node::metrics::connections::ListenerCounters;
+use ring::event::{FirstFinishedFutureOutput, first_of};
+use security::principal::KafkaPrincipal;
+use security::tls::TlsServerContext;
+
+use crate::connection::ClientConnection;
+use crate::connection::authentication::SaslAuthenticator;
+use crate::connection::pending_logins::PendingLoginGuard;
+use crate::connection::registry::ConnectionRegistry;
+use crate::shard::Shard;
+use crate::transport::TransportError;
+
+/// What the task that reads requests needs for SASL. Both are `None` on listeners without it.
+#[derive(Default)]
+pub(super) struct ConnectionReaderSaslState<'a> {
+    pub authentication: Option<Box<SaslAuthenticator>>,
+    /// Held until the first login is complete.
+    pub pending: Option<PendingLoginGuard<'a>>,
+}
+
+impl ConnectionReaderSaslState<'_> {
+    /// The state of a connection that comes from another shard.
+    pub fn logged_in(authentication: Option<Box<SaslAuthenticator>>) -> Self {
+        ConnectionReaderSaslState {
+            authentication,
+            pending: None,
+        }
+    }
+
+    /// Whether no login is in progress.
+    pub fn is_complete(&self) -> bool {
+        self.authentication
+            .as_ref()
+            .is_none_or(|it| it.is_complete())
+    }
+}
+
+impl ClientConnection {
+    /// Returns `None` if the connection has ended.
+    pub(super) async fn secure<'a>(
+        self: &Rc<Self>,
+        shard: &'a Shard,
+    ) -> Option<ConnectionReaderSaslState<'a>> {
+        let name = shard.node.listener_names.name(self.listener);
+        let Some(security) = shard.node.listener_security.of(&name) else {
+            self.close("its listener was closed");
+            return None;
+        };
+        if security.tls.is_none() && security.sasl.is_none() {
+            return Some(ConnectionReaderSaslState::default());
+        }
+        let logins = &ConnectionRegistry::of(shard).logins;
+        let pending = logins.begin(self);
+        if let Some(tls) = &security.tls {
+            let has_sasl = security.sasl.is_some();
+            // Boxed, so that the tasks of all connections stay small.
+            let accepted = Box::pin(self.accept_tls(shard, tls, &pending, has_sasl));
+            let ended = first_of(self.closed.wait(), accepted).await;
+            let FirstFinishedFutureOutput::B(Some(principal)) = ended else {
+                return None;
+            };
+            self.principal.replace(principal);
+            if !has_sasl {
+                ListenerCounters::of(self.listener).on_login_succeeded();
+            }
+        }
+        Some(match &security.sasl {
+            Some(server) => ConnectionReaderSaslState {
+                authentication: Some(Box::new(SaslAuthenticator::new(server.clone()))),
+                pending: Some(pending),
+            },
+            None => ConnectionReaderSaslState::default(),
+        })
+    }
+
+    /// Returns the client's principal, which with SASL does not depend on its certificate.
+    async fn accept_tls(
+        &self,
+        shard: &Shard,
+        tls: &TlsServerContext,
+        pending: &PendingLoginGuard<'_>,
+        has_sasl: bool,
+    ) -> Option<KafkaPrincipal> {
+        let logins = &ConnectionRegistry::of(shard).logins;
+        let queue = logins.handshakes_of(self.listener);
+        let on_received = |bytes| {
+            self.last_active.set(ring::timer::now());
+            pending.on_received(bytes);
+        };
+        let certificates = match self.transport.accept_tls(tls, &queue, on_received).await {
+            Ok(certificates) => certificates.filter(|_| !has_sasl),
+            Err(TransportError::Tls(cause)) => {
+                ListenerCounters::of(self.listener).on_login_failed();
+                self.close(&format!("the TLS handshake failed: {cause}"));
+                return None;
+            }
+            Err(error) => {
+                self.on_transport_error(&error);
+                return None;
+            }
+        };
+        let Some(certificates) = certificates else {
+            return Some(KafkaPrincipal::anonymous());
+        };
+        // Mapping rules are regular expressions, whose time depends on the name.
+        let tls = tls.clone();
+        let mapped = queue.compute(move || tls.principal(Some(&certificates)));
+        let rejected = |error: &_| {
+            ListenerCounters::of(self.listener).on_login_failed();
+            let cause = ToString::to_string(error);
+            self.close(&format!("it has no principal: {}", Quoted(&cause)));
+        };
+        mapped.await.inspect_err(rejected).ok()
+    }
+}

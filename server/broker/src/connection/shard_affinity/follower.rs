@@ -1,0 +1,166 @@
+//! Chooses the shard that serves a follower's connection. chiplog fetches over one connection for each of its
+//! shards. Where both brokers have placed them alike (`node/shard_placement`), all partitions of such a connection
+//! also belong to one shard here, which then serves the fetches alone.
+//!
+//! Otherwise the connection moves only to a shard with more than half of its partitions. Kafka fetches everything
+//! over one connection, and those of all its brokers would else meet on one shard.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use node::TopicIdPartition;
+use protocol::api::ApiKey;
+use protocol::ids::PartitionIndex;
+use protocol::messages::fetch::in_frame::FetchRequest;
+use protocol::messages::header::RequestHeader;
+use protocol::wire::WireDecoder;
+
+use crate::shard::ShardId;
+
+/// The first version that identifies topics by id and has the follower in `replica_state`.
+const VERSION_MIN: i16 = 15;
+/// The epoch of a fetch that names all partitions of its session.
+const FULL: i32 = 0;
+
+/// The shard that should serve a connection, as far as one of its requests shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ShardPreference {
+    /// The request does not show it.
+    Unknown,
+    /// Any shard may serve the connection.
+    Any,
+    /// This shard owns most partitions of the connection.
+    Owner(ShardId),
+}
+
+/// Where the connection of the request in `frame` belongs. `owner_of` returns `None` for a partition of which the node
+/// has no replica.
+pub fn shard_affinity_of(
+    frame: &Bytes,
+    owner_of: impl Fn(&TopicIdPartition) -> Option<ShardId>,
+) -> ShardPreference {
+    let Some(request) = fetch_in(frame) else {
+        return ShardPreference::Unknown;
+    };
+    if request.replica_state.replica_id < 0 {
+        return ShardPreference::Any;
+    }
+    if request.session_epoch != FULL {
+        return ShardPreference::Unknown;
+    }
+    let mut counts: BTreeMap<ShardId, usize> = BTreeMap::new();
+    for topic in request.topics.iter() {
+        for part in topic.partitions.iter() {
+            let key = TopicIdPartition::new(topic.topic_id, PartitionIndex(part.partition));
+            if let Some(owner) = owner_of(&key) {
+                *counts.entry(owner).or_default() += 1;
+            }
+        }
+    }
+    let total: usize = counts.values().sum();
+    match counts.into_iter().find(|(_, count)| *count > total / 2) {
+        Some((owner, _)) => ShardPreference::Owner(owner),
+        // A follower may learn of a new topic before its leader. It gets no session, and sends a full fetch again.
+        None if total == 0 => ShardPreference::Unknown,
+        None => ShardPreference::Any,
+    }
+}
+
+fn fetch_in(frame: &Bytes) -> Option<FetchRequest<'_>> {
+    let [key_high, key_low, version_high, version_low] = *frame.first_chunk()?;
+    let key = i16::from_be_bytes([key_high, key_low]);
+    let version = i16::from_be_bytes([version_high, version_low]);
+    if key != ApiKey::Fetch.code() || version < VERSION_MIN {
+        return None;
+    }
+    let mut decoder = WireDecoder::new(frame);
+    let header_version = ApiKey::Fetch.spec().request_header_version(version);
+    RequestHeader::decode(&mut decoder, header_version).ok()?;
+    FetchRequest::decode(&mut decoder, version).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::ids::Uuid;
+    use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
+    use protocol::wire::WireEncoder;
+
+    use super::*;
+
+    /// The node has the partitions below 10, on three shards.
+    fn owner_of(key: &TopicIdPartition) -> Option<ShardId> {
+        (key.partition.0 < 10).then_some(ShardId(key.partition.0 as usize % 3))
+    }
+
+    fn fetch(replica_id: i32, session_epoch: i32, partitions: &[i32]) -> ShardPreference {
+        let part = |partition: &i32| FetchPartition {
+            partition: *partition,
+            ..Default::default()
+        };
+        let request = FetchRequest {
+            replica_state: ReplicaState {
+                replica_id,
+                ..Default::default()
+            },
+            session_epoch,
+            topics: vec![FetchTopic {
+                topic_id: Uuid([7; 16]),
+                partitions: partitions.iter().map(part).collect(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let header = RequestHeader {
+            request_api_key: ApiKey::Fetch.code(),
+            request_api_version: VERSION_MIN,
+            ..Default::default()
+        };
+        let mut encoder = WireEncoder::new();
+        header.encode(&mut encoder, 2).unwrap();
+        request.encode(&mut encoder, VERSION_MIN).unwrap();
+        shard_affinity_of(&encoder.finish().bytes.into(), owner_of)
+    }
+
+    #[test]
+    fn a_followers_connection_belongs_to_the_owner_of_most_of_its_partitions() {
+        let second = ShardPreference::Owner(ShardId(1));
+        for partitions in [&[1][..], &[1, 7, 4], &[0, 1, 4], &[10, 11, 1]] {
+            assert_eq!(fetch(2, FULL, partitions), second, "{partitions:?}");
+        }
+        for partitions in [&[0, 1][..], &[0, 1, 2, 4]] {
+            assert_eq!(fetch(2, FULL, partitions), ShardPreference::Any);
+        }
+        for session_epoch in [FULL, -1, 5] {
+            assert_eq!(
+                fetch(-1, session_epoch, &[0]),
+                ShardPreference::Any,
+                "a consumer"
+            );
+        }
+    }
+
+    #[test]
+    fn other_requests_do_not_show_where_a_connection_belongs() {
+        assert_eq!(
+            fetch(2, 5, &[0]),
+            ShardPreference::Unknown,
+            "part of a session"
+        );
+        for partitions in [&[][..], &[10, 11]] {
+            assert_eq!(fetch(2, FULL, partitions), ShardPreference::Unknown);
+        }
+        let api_versions = Bytes::from_static(&[0, 18, 0, 3, 0, 0, 0, 1]);
+        assert_eq!(
+            shard_affinity_of(&api_versions, owner_of),
+            ShardPreference::Unknown
+        );
+        assert_eq!(
+            shard_affinity_of(&Bytes::from_static(&[0, 1, 0, 17]), owner_of),
+            ShardPreference::Unknown
+        );
+        assert_eq!(
+            shard_affinity_of(&Bytes::new(), owner_of),
+            ShardPreference::Unknown
+        );
+    }
+}

@@ -1,0 +1,36 @@
+//! Finds the shard that owns the partitions of a ShareFetch. In a group with more members than partitions, most have only one.
+
+use node::TopicIdPartition;
+use protocol::api::ApiKey;
+use protocol::messages::header::RequestHeader;
+use protocol::messages::share_fetch::ShareFetchRequest;
+use protocol::wire::WireDecoder;
+
+use crate::shard::{Shard, ShardId};
+
+/// A larger request has too many partitions for one shard, or costs more than passing it on.
+const FRAME_BYTES_MAX: usize = 4096;
+
+/// The shard that owns all partitions that the request adds or acknowledges, if there is one.
+pub fn only_owner(frame: &[u8], shard: &Shard) -> Option<ShardId> {
+    if frame.len() > FRAME_BYTES_MAX {
+        return None;
+    }
+    let version = i16::from_be_bytes(*frame.get(2..)?.first_chunk()?);
+    let mut decoder = WireDecoder::new(frame);
+    RequestHeader::decode(
+        &mut decoder,
+        ApiKey::ShareFetch.spec().request_header_version(version),
+    )
+    .ok()?;
+    let request = ShareFetchRequest::decode(&mut decoder, version).ok()?;
+    let mut owners = request.topics.iter().flat_map(|topic| {
+        let keys = topic
+            .partitions
+            .iter()
+            .map(|it| TopicIdPartition::new(topic.topic_id, it.partition_index.into()));
+        keys.map(|key| shard.owner_if_placed(&key))
+    });
+    let first = owners.next()?;
+    first.filter(|_| owners.all(|it| it == first))
+}

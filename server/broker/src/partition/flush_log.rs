@@ -1,0 +1,174 @@
+//! Flushes a partition, as `flush.messages` and `flush.ms` require, and after a segment was closed.
+//!
+//! Each partition has its own task, which runs concurrently with its writes. Invariant: the task runs
+//! while `unflushed` is not empty.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use engine::append::AppendError;
+use engine::{LogFlushScope, PlannedLogFlush};
+use ring::event::first_of;
+
+use super::task_states::LogFlushTaskState;
+use super::{Partition, PartitionMutableState};
+use crate::partition::unflushed_writes::LogWriteAwaitingFlush;
+
+/// The longest time that a flush waits for the producers of the last one to append again.
+const FLUSH_LINGER_MAX: Duration = Duration::from_millis(2);
+
+/// The pause before a flush that could not begin, for lack of descriptors or memory, is repeated.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+impl Partition {
+    /// Flushes in the background until nothing is due by `flush.messages`, and no closed segment is
+    /// left. Writes continue meanwhile. A flush covers the writes that were complete when it began.
+    pub(super) fn start_flushing(self: &Rc<Self>) {
+        let mut state = self.state.borrow_mut();
+        if state.flusher.try_begin() {
+            ring::spawn(self.clone().flush_all_due());
+        }
+    }
+
+    async fn flush_all_due(self: Rc<Self>) {
+        while let Some(flush) = self.next_flush() {
+            let began = ring::timer::latest();
+            let watched = self.watch_flush(flush.disk());
+            let flushed = flush.run().await;
+            drop(watched);
+            node::metrics::record_flush(ring::timer::latest().saturating_duration_since(began));
+            let flushed = self.state.borrow_mut().log.in_use().finish_flush(flushed);
+            let mut completed = 0;
+            while let Some(finished) = self.next_flushed(&flushed) {
+                completed += finished.done.len();
+                self.complete_write(finished, &flushed);
+            }
+            if flushed.is_err() && !self.is_offline() {
+                ring::timer::sleep(RETRY_DELAY).await;
+            } else {
+                self.linger(completed).await;
+            }
+        }
+        // An offline log is not flushed any more. Fails the appends that still wait for a flush.
+        let offline = Err(AppendError::Offline("its log directory failed".to_owned()));
+        while let Some(finished) = self.next_flushed(&offline) {
+            self.complete_write(finished, &offline);
+        }
+        self.state.borrow_mut().flusher = LogFlushTaskState::Idle;
+        self.task_ended.notify();
+    }
+
+    /// Waits for more appends to share the next flush, since its cost does not depend on their number.
+    async fn linger(&self, completed: usize) {
+        {
+            let mut state = self.state.borrow_mut();
+            let waiting = state.unflushed.appends();
+            let enough = enough_to_flush(completed, waiting);
+            if waiting >= enough {
+                return;
+            }
+            state.flusher = LogFlushTaskState::Lingering(enough);
+        }
+        let timeout = ring::timer::sleep(FLUSH_LINGER_MAX);
+        first_of(timeout, self.linger_ended.wait()).await;
+        self.state.borrow_mut().flusher = LogFlushTaskState::Busy;
+    }
+
+    fn next_flush(&self) -> Option<PlannedLogFlush> {
+        let mut state = self.state.borrow_mut();
+        let wanted = std::mem::take(&mut state.flush_wanted) || !state.unflushed.is_empty();
+        let log = state.log.in_use();
+        let to = match wanted {
+            true => LogFlushScope::WholeLog,
+            false => log.flush_due()?,
+        };
+        log.start_flush(to)
+    }
+
+    fn next_flushed(&self, flushed: &Result<(), AppendError>) -> Option<LogWriteAwaitingFlush> {
+        let mut state = self.state.borrow_mut();
+        match flushed {
+            Ok(()) => {
+                let durable = state.log.in_use().recovery_point();
+                state.unflushed.release(durable)
+            }
+            Err(_) => state.unflushed.take_first(),
+        }
+    }
+
+    /// Starts the timer for `flush.ms`, the longest time after which a write is flushed.
+    pub(super) fn start_flush_timer(self: &Rc<Self>) {
+        let mut state = self.state.borrow_mut();
+        let log = state.log.in_use();
+        let interval_ms = log.config().flush_interval_ms;
+        if interval_ms == i64::MAX || log.recovery_point() == log.log_end_offset() {
+            return;
+        }
+        if std::mem::replace(&mut state.flush_timer, true) {
+            return;
+        }
+        let interval = Duration::from_millis(interval_ms.max(0) as u64);
+        let this = Rc::downgrade(self);
+        ring::spawn(async move {
+            ring::timer::sleep(interval).await;
+            if let Some(this) = this.upgrade() {
+                this.flush_by_time();
+            }
+        });
+    }
+
+    fn flush_by_time(self: &Rc<Self>) {
+        let mut state = self.state.borrow_mut();
+        state.flush_timer = false;
+        if state.log.get().is_some() {
+            state.flush_wanted = true;
+            drop(state);
+            self.start_flushing();
+        }
+    }
+}
+
+impl PartitionMutableState {
+    /// Whether enough appends wait for the next flush. If so, it begins.
+    pub(super) fn try_end_linger(&mut self) -> bool {
+        let waiting = self.unflushed.appends();
+        let is_done =
+            matches!(self.flusher, LogFlushTaskState::Lingering(enough) if waiting >= enough);
+        if is_done {
+            self.flusher = LogFlushTaskState::Busy;
+        }
+        is_done
+    }
+}
+
+/// The number of appends that the next flush waits for, after one that completed `completed` appends and ended
+/// when `waiting` others had arrived: half of all, since some producers append to another partition next, or
+/// stop. Producers that do not wait
+/// for responses are not delayed: as many appends arrive during a flush as it completes, so that enough of
+/// them wait when it ends.
+fn enough_to_flush(completed: usize, waiting: usize) -> usize {
+    (completed + waiting) / 2
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_single_producer_is_not_delayed() {
+        assert_eq!(enough_to_flush(1, 0), 0);
+        assert_eq!(enough_to_flush(1, 1), 1);
+    }
+
+    #[test]
+    fn a_flush_waits_for_half_of_the_producers() {
+        for (completed, waiting, waits_for) in [(64, 0, 32), (40, 24, 8), (32, 32, 0), (5, 60, 0)] {
+            let enough = enough_to_flush(completed, waiting);
+            assert_eq!(
+                enough.saturating_sub(waiting),
+                waits_for,
+                "{completed} {waiting}"
+            );
+        }
+    }
+}

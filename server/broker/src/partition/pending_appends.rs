@@ -1,0 +1,212 @@
+//! The appends of a partition that have no response yet: first they wait for their write, and with acks=all then
+//! for the high watermark. `Leader::outcome` alone decides whether one with acks=all is acknowledged.
+//!
+//! A leader that is replaced rejects its uncommitted appends, although the new leader may have them. It does so only
+//! once that broker leads. Until then Kafka would reject a producer's first retry and find the next batch out of
+//! sequence, after which librdkafka sends the records in a new epoch, so that they are stored twice.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use engine::append::LogAppendInfo;
+use node::metrics::scalars::{ShardGaugeGuard, ShardGaugeKind};
+use node::metrics::topics::{ProducedRecordSetSize, TopicCounters};
+use protocol::error::ErrorCode;
+use protocol::ids::Offset;
+use replication::Leader;
+
+use super::advance_high_watermark::CompletedDelayedOperations;
+use super::result_collector::ResultCollector;
+use super::{Acks, AppendOutcome, DelayedProduce};
+
+/// How long rejections wait for the new leader.
+const NEW_LEADER_WAIT_MAX: Duration = Duration::from_secs(1);
+
+pub(super) struct UnacknowledgedAppends {
+    counters: Rc<TopicCounters>,
+    next_token: u64,
+    /// In the order of the log's queue, each with its token there. A follower's have no size.
+    unwritten: VecDeque<(u64, DelayedProduce, Option<ProducedRecordSetSize>)>,
+    /// In the order in which they were written.
+    uncommitted: VecDeque<UncommittedAppend>,
+    /// `Some` while the appends are those of an ended leadership: when they are rejected at the latest.
+    rejected_by: Option<Instant>,
+}
+
+struct UncommittedAppend {
+    /// The offset after its last record.
+    end: Offset,
+    outcome: AppendOutcome,
+    wait: DelayedProduce,
+    written_at: Instant,
+    _delayed: ShardGaugeGuard,
+}
+
+impl UncommittedAppend {
+    /// The offsets are returned with an error too, as in Kafka.
+    fn complete(self, result: Result<(), ErrorCode>, completed: &mut CompletedDelayedOperations) {
+        let outcome = AppendOutcome {
+            error: result.err().unwrap_or(ErrorCode::None),
+            ..self.outcome
+        };
+        let waited = ring::timer::now().saturating_duration_since(self.written_at);
+        completed
+            .appends
+            .push((self.wait, outcome.after_remote_wait(waited)));
+    }
+}
+
+impl UnacknowledgedAppends {
+    pub(super) fn new(counters: Rc<TopicCounters>) -> UnacknowledgedAppends {
+        UnacknowledgedAppends {
+            counters,
+            next_token: 0,
+            unwritten: VecDeque::new(),
+            uncommitted: VecDeque::new(),
+            rejected_by: None,
+        }
+    }
+
+    /// The token by which the log knows the next append.
+    pub(super) fn next_token(&self) -> u64 {
+        self.next_token
+    }
+
+    /// Whether no append waits for its write, or for the flush that its topic requires.
+    pub(super) fn are_written(&self) -> bool {
+        self.unwritten.is_empty()
+    }
+
+    /// The log has queued the append with [`UnacknowledgedAppends::next_token`].
+    pub(super) fn on_queued(&mut self, wait: DelayedProduce, size: Option<ProducedRecordSetSize>) {
+        self.unwritten.push_back((self.next_token, wait, size));
+        self.next_token += 1;
+    }
+
+    /// The write of the oldest queued append has ended. It has been reported to `leader`, if this node leads.
+    pub(super) fn on_written(
+        &mut self,
+        token: u64,
+        result: Result<LogAppendInfo, AppendOutcome>,
+        leader: Option<&Leader>,
+        completed: &mut CompletedDelayedOperations,
+    ) {
+        let (front, wait, size) = self.unwritten.pop_front().expect("a result has its waiter");
+        assert_eq!(front, token, "results come in the order of the appends");
+        match (size, &result) {
+            (None, _) => {}
+            (Some(size), Ok(appended)) => {
+                let records = appended.last_offset - appended.first_offset + 1;
+                self.counters.on_appended(size, records.max(0) as u64);
+            }
+            (Some(size), Err(failed)) => self.counters.on_append_failed(size, failed.error),
+        }
+        let appended = match result {
+            Ok(appended) => appended,
+            Err(failed) => return completed.appends.push((wait, failed)),
+        };
+        let outcome = AppendOutcome {
+            error: ErrorCode::None,
+            details: None,
+            base_offset: appended.first_offset,
+            log_append_time: appended.log_append_time,
+            log_start_offset: appended.log_start_offset,
+            remote_time_us: 0,
+        };
+        match (wait.acks, leader) {
+            (Acks::None | Acks::Leader, _) => completed.appends.push((wait, outcome)),
+            (Acks::All, None) if self.rejected_by.is_none() => reject(wait, completed),
+            (Acks::All, leader) => {
+                let end = Offset(appended.last_offset.0 + 1);
+                let append = UncommittedAppend {
+                    end,
+                    outcome,
+                    wait,
+                    written_at: ring::timer::now(),
+                    _delayed: ShardGaugeGuard::new(ShardGaugeKind::DelayedProduces),
+                };
+                match leader.and_then(|leader| leader.outcome(end)) {
+                    // This write has just moved the high watermark, or it repeats a committed one.
+                    Some(result) => append.complete(result, completed),
+                    None => self.uncommitted.push_back(append),
+                }
+            }
+        }
+    }
+
+    /// The high watermark has advanced.
+    pub(super) fn on_committed(
+        &mut self,
+        leader: &Leader,
+        completed: &mut CompletedDelayedOperations,
+    ) {
+        while let Some(result) = (self.uncommitted.front()).and_then(|it| leader.outcome(it.end)) {
+            let front = self.uncommitted.pop_front().expect("it has an outcome");
+            front.complete(result, completed);
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.unwritten.is_empty() && self.uncommitted.is_empty() && self.rejected_by.is_none()
+    }
+
+    /// Ends the waits for the high watermark whose deadline has passed.
+    pub(super) fn expire(&mut self, now: Instant, completed: &mut CompletedDelayedOperations) {
+        if self.rejected_by.is_some_and(|deadline| deadline <= now) {
+            self.reject_uncommitted(completed);
+        }
+        if self.uncommitted.iter().all(|it| it.wait.deadline > now) {
+            return;
+        }
+        for append in std::mem::take(&mut self.uncommitted) {
+            match append.wait.deadline > now {
+                true => self.uncommitted.push_back(append),
+                false => append.complete(Err(ErrorCode::RequestTimedOut), completed),
+            }
+        }
+    }
+
+    /// Another broker was elected. [`Self::end_wait_for_new_leader`] rejects the uncommitted appends.
+    pub(super) fn wait_for_new_leader(&mut self) {
+        let has_appends = !self.unwritten.is_empty() || !self.uncommitted.is_empty();
+        self.rejected_by = has_appends.then(|| ring::timer::now() + NEW_LEADER_WAIT_MAX);
+    }
+
+    pub(super) fn is_waiting_for_new_leader(&self) -> bool {
+        self.rejected_by.is_some()
+    }
+
+    pub(super) fn end_wait_for_new_leader(&mut self, completed: &mut CompletedDelayedOperations) {
+        if self.is_waiting_for_new_leader() {
+            self.reject_uncommitted(completed);
+        }
+    }
+
+    /// This node does not lead any more.
+    pub(super) fn reject_uncommitted(&mut self, completed: &mut CompletedDelayedOperations) {
+        self.rejected_by = None;
+        for mut append in self.uncommitted.drain(..) {
+            append.outcome = AppendOutcome::rejected(ErrorCode::NotLeaderOrFollower);
+            append.complete(Err(ErrorCode::NotLeaderOrFollower), completed);
+        }
+    }
+
+    /// The appends stay in the log's queue, and their results are dropped.
+    pub(super) fn reject_unwritten(&mut self, completed: &mut CompletedDelayedOperations) {
+        for (_, wait, _) in &mut self.unwritten {
+            let ignored = DelayedProduce {
+                acks: Acks::None,
+                deadline: wait.deadline,
+                gather: ResultCollector::new(1, drop),
+                slot: 0,
+            };
+            reject(std::mem::replace(wait, ignored), completed);
+        }
+    }
+}
+
+fn reject(wait: DelayedProduce, completed: &mut CompletedDelayedOperations) {
+    let rejected = AppendOutcome::rejected(ErrorCode::NotLeaderOrFollower);
+    completed.appends.push((wait, rejected));
+}

@@ -1,0 +1,89 @@
+//! Deletes a partition's old segments: those that exceed the topic's retention limits, and those
+//! below the log start offset.
+//!
+//! A partition has one such task at a time. Files are read and renamed on a helper thread; the log's
+//! state changes on the shard.
+
+use std::rc::Rc;
+
+use node::clock;
+use ring::{DiskCallKind, MountedFileSystem};
+
+use super::Partition;
+use super::task_states::LogCleanupTaskState;
+
+impl Partition {
+    /// Deletes the segments that are due. Errors are logged; the next check tries again. `checkpoint` makes the log
+    /// start durable, and is run only if that is needed.
+    pub async fn drop_expired(self: &Rc<Self>, checkpoint: impl Future<Output = ()>) {
+        let check = {
+            let mut state = self.state.borrow_mut();
+            if !state.cleaner.is_idle() {
+                return;
+            }
+            let high_watermark = state.role.high_watermark();
+            let log = state.log.get();
+            let check =
+                log.and_then(|log| Some((log.check_retention(high_watermark)?, log.disk())));
+            if check.is_some() {
+                state.cleaner = LogCleanupTaskState::Busy;
+            }
+            check
+        };
+        let Some((check, disk)) = check else { return };
+        let check = move || check.run_blocking(clock::now_ms());
+        match disk.offload(DiskCallKind::Read, check).await {
+            Ok(Some(expired)) => self.drop_segments(expired, disk, checkpoint).await,
+            Ok(None) => {}
+            Err(error) => self.warn("check", &error),
+        }
+        self.state.borrow_mut().cleaner = LogCleanupTaskState::Idle;
+        self.task_ended.notify();
+    }
+
+    async fn drop_segments(
+        self: &Rc<Self>,
+        expired: engine::ExpiredSegmentRange,
+        disk: MountedFileSystem,
+        checkpoint: impl Future<Output = ()>,
+    ) {
+        if expired.takes_active() {
+            self.roll().await;
+        }
+        let retired = self.update(|state, completed| {
+            state.fetches.mark_changed();
+            let retired = state.log.in_use().drop_expired(expired);
+            state.on_records_removed(completed);
+            retired
+        });
+        let Some(retired) = retired else { return };
+        // With an earlier log start, a tiered log would look for these records in the store after a crash.
+        if self.log().is_ok_and(|log| {
+            log.config().tiering.is_some() && log.tiered_end() < Some(log.first_segment_offset())
+        }) {
+            checkpoint.await;
+        }
+        let rename = move || retired.run_blocking();
+        match disk.offload(DiskCallKind::Change, rename).await {
+            Ok(removal) => ring::spawn(removal.run()),
+            Err(error) => self.warn("rename", &error),
+        }
+    }
+
+    /// Closes the active segment.
+    async fn roll(self: &Rc<Self>) {
+        self.wait_until(|state| state.writer.try_begin()).await;
+        let now = clock::now_ms();
+        let write = self.state.borrow_mut().log.in_use().start_roll(now);
+        if let Some(write) = write {
+            self.run_write(write).await;
+        }
+        // Writes the appends that were queued meanwhile.
+        ring::spawn(self.clone().write_queued());
+    }
+
+    fn warn(&self, operation: &str, error: &std::io::Error) {
+        let partition = self.name();
+        tracing::warn!(%partition, %error, "could not {operation} old segments; retrying later");
+    }
+}

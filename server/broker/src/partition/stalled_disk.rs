@@ -1,0 +1,159 @@
+//! Measures how long a partition has been waiting for a disk that does not respond.
+//!
+//! A write that only waits behind others does not hang: its disk makes progress.
+//!
+//! A stalled disk gets no more appends, and doubles the memory for requests: its waiting appends would otherwise stop
+//! all connections from being read.
+
+use std::time::{Duration, Instant};
+
+use logging::repeated;
+use node::directories::disk_stalls::STALL;
+use ring::MountedFileSystem;
+
+use super::Partition;
+
+/// A write that takes longer hangs even if others to its disk end.
+const WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// The write and the flush in progress.
+#[derive(Debug, Default)]
+pub(super) struct DiskOperations {
+    write: Option<DiskOperation>,
+    /// Only if appends wait for it.
+    flush: Option<DiskOperation>,
+    /// This wait has been logged.
+    is_reported: bool,
+    /// See [`Partition::decline_leadership`].
+    pub(super) declines_leadership: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct DiskOperation {
+    disk: MountedFileSystem,
+    since: Instant,
+}
+
+impl DiskOperation {
+    fn hanging_for(self, now: Instant) -> Duration {
+        let waited = now.saturating_duration_since(self.since);
+        match waited < WAIT_MAX {
+            true => waited.min(self.disk.stalled_for(now)),
+            false => waited,
+        }
+    }
+}
+
+type Place = fn(&mut DiskOperations) -> &mut Option<DiskOperation>;
+
+/// A write or flush in progress.
+#[must_use]
+pub(super) struct DiskWait<'a> {
+    partition: &'a Partition,
+    place: Place,
+    _pending: ring::DiskWriteStallTrackingGuard,
+}
+
+impl Drop for DiskWait<'_> {
+    fn drop(&mut self) {
+        let waits = &mut self.partition.state.borrow_mut().disk_waits;
+        if let Some(wait) = (self.place)(waits).take()
+            && std::mem::take(&mut waits.is_reported)
+        {
+            tracing::info!(
+                partition = %self.partition.name(),
+                waited_ms = wait.since.elapsed().as_millis(),
+                "a write that hung has ended"
+            );
+        }
+    }
+}
+
+impl Partition {
+    /// Counts a write or a truncation until the result is dropped.
+    pub(super) fn watch_write(&self, disk: MountedFileSystem) -> DiskWait<'_> {
+        self.watch_disk(|waits| &mut waits.write, disk)
+    }
+
+    /// The same for a flush, if appends wait for it.
+    pub(super) fn watch_flush(&self, disk: MountedFileSystem) -> Option<DiskWait<'_>> {
+        let is_awaited = !self.state.borrow().unflushed.is_empty();
+        is_awaited.then(|| self.watch_disk(|waits| &mut waits.flush, disk))
+    }
+
+    fn watch_disk(&self, place: Place, disk: MountedFileSystem) -> DiskWait<'_> {
+        let since = ring::timer::now();
+        self.watch_deadlines();
+        *place(&mut self.state.borrow_mut().disk_waits) = Some(DiskOperation { disk, since });
+        DiskWait {
+            partition: self,
+            place,
+            _pending: disk.begin_write(since),
+        }
+    }
+
+    /// Whether a write is in progress, or a flush that appends wait for.
+    pub fn waits_for_disk(&self) -> bool {
+        let waits = &self.state.borrow().disk_waits;
+        waits.write.is_some() || waits.flush.is_some()
+    }
+
+    /// How long such a write or flush has been hanging.
+    pub fn hanging_for(&self, now: Instant) -> Duration {
+        let waits = &self.state.borrow().disk_waits;
+        let both = [waits.write, waits.flush].into_iter().flatten();
+        let hanging = both.map(|wait| wait.hanging_for(now));
+        hanging.max().unwrap_or_default()
+    }
+
+    /// Logs a write that hangs, at a limited rate for each log directory.
+    pub fn report_hanging(&self, now: Instant) {
+        let hanging_for = self.hanging_for(now);
+        if hanging_for < STALL {
+            return;
+        }
+        let state = &mut *self.state.borrow_mut();
+        let directory = state.log.get().and_then(|log| log.directory().parent());
+        let directory = directory.map(|path| path.display().to_string());
+        let directory = directory.unwrap_or_default();
+        // The count of suppressed lines would be that of the checks.
+        if repeated::due(format!("a write hangs in {directory}")).is_some() {
+            state.disk_waits.is_reported = true;
+            tracing::warn!(
+                directory,
+                partition = %self.name(),
+                hanging_for_s = hanging_for.as_secs(),
+                "a write hangs, and appends to this log directory wait: check whether its file \
+                 system is frozen or its disk fails"
+            );
+        }
+    }
+
+    /// How long the disk of the log has not completed any write.
+    pub fn disk_stalled_for(&self, now: Instant) -> Duration {
+        let log = self.log();
+        log.map_or(Duration::ZERO, |log| log.disk().stalled_for(now))
+    }
+
+    /// Responds to the appends that are not written yet, so that their producers turn to the next leader.
+    /// They are still written, and truncated when this replica follows.
+    pub fn reject_unwritten(&self) {
+        self.update(|state, completed| state.appends.reject_unwritten(completed));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_on_a_disk_that_makes_progress_hangs_late() {
+        // No test writes to this file system.
+        let (disk, since) = (MountedFileSystem::holding("/proc".as_ref()), Instant::now());
+        let wait = DiskOperation { disk, since };
+        let after = |seconds| wait.hanging_for(since + Duration::from_secs(seconds));
+        assert_eq!([after(29), after(30)], [Duration::ZERO, WAIT_MAX]);
+        let _pending = disk.begin_write(since + Duration::from_secs(3));
+        assert_eq!(after(5), Duration::from_secs(2));
+    }
+}

@@ -1,0 +1,51 @@
+//! Decides whether the replication of a partition is throttled. In-sync replicas never are, since they would
+//! fall out of sync.
+
+use config::throttled_replicas::ThrottledReplicas;
+use node::TopicIdPartition;
+use protocol::ids::BrokerId;
+use replication::ReplicaRole;
+
+use crate::partition::Partition;
+
+/// Whether this node's replica is throttled as a leader and as a follower.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ReplicaThrottleFlags {
+    leading: bool,
+    following: bool,
+}
+
+impl ReplicaThrottleFlags {
+    pub(super) fn new(replicas: &ThrottledReplicas, key: &TopicIdPartition) -> Self {
+        ReplicaThrottleFlags {
+            leading: replicas.leading.contains(key.partition),
+            following: replicas.following.contains(key.partition),
+        }
+    }
+}
+
+impl Partition {
+    /// Whether the replicated bytes count towards the limit of this node's role.
+    pub fn is_throttled(&self) -> bool {
+        let state = self.state.borrow();
+        match state.role {
+            ReplicaRole::Leading(_) => state.throttled.leading,
+            ReplicaRole::Following(_) => state.throttled.following,
+            ReplicaRole::Retired { .. } => false,
+        }
+    }
+
+    /// Whether a follower gets no records while this node exceeds its limit.
+    pub fn may_hold_back(&self, follower: BrokerId) -> bool {
+        let state = self.state.borrow();
+        let leader = state.role.leader();
+        state.throttled.leading && !leader.is_some_and(|it| it.isr().contains(&follower))
+    }
+
+    /// Whether this node fetches nothing while it exceeds its limit.
+    pub fn may_pause_fetching(&self) -> bool {
+        let state = self.state.borrow();
+        let is_late = matches!(&state.role, ReplicaRole::Following(it) if !it.is_caught_up());
+        state.throttled.following && is_late
+    }
+}

@@ -1,0 +1,170 @@
+//! Removes the end of a follower's log where it differs from the leader's.
+//!
+//! Meanwhile the log is on a helper thread, and clients get NOT_LEADER_OR_FOLLOWER. Nothing is
+//! written, flushed or compacted, and the partition takes no other role.
+
+use std::ops::Range;
+use std::rc::Rc;
+
+use engine::DelayedFileRemoval;
+use engine::log::Log;
+use node::clock;
+use protocol::error::ErrorCode;
+use protocol::ids::{LeaderEpoch, Offset};
+use replication::ReplicaRole;
+
+use super::{Partition, PartitionMutableState};
+
+/// What is removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TruncationTarget {
+    /// The records from this offset on.
+    To(Offset),
+    /// All records. The log continues at this offset.
+    BeginAt(Offset),
+}
+
+impl Partition {
+    /// Truncates the log, unless the leader epoch `epoch` has ended by then.
+    pub async fn truncate(
+        self: &Rc<Self>,
+        truncation: TruncationTarget,
+        epoch: LeaderEpoch,
+    ) -> Result<(), ErrorCode> {
+        self.stop_compaction();
+        let held = self.hold().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let Some(mut log) = self.state.borrow_mut().lend_log(epoch) else {
+            return Ok(());
+        };
+        let sent_below = self.state.borrow().log.sent_below();
+        let committed = log.local_start_offset()..self.high_watermark();
+        let now = clock::now_ms();
+        let disk = log.disk();
+        let high_watermark = (committed.end).max(self.state.borrow().possibly_committed_below);
+        let truncate = move || {
+            let (TruncationTarget::To(end) | TruncationTarget::BeginAt(end)) = truncation;
+            keep_committed(&log, end, high_watermark);
+            let removed = engine::reserves::essential(|| match truncation {
+                // Responses that are still being sent must not contain later records.
+                TruncationTarget::To(end) if end < sent_below => log
+                    .truncate_to(end, now)
+                    .and_then(|removed| log.continue_in_new_file(now).map(|()| removed)),
+                TruncationTarget::To(end) => log.truncate_to(end, now),
+                TruncationTarget::BeginAt(start) => log.truncate_fully_and_start_at(start, now),
+            });
+            (log, removed)
+        };
+        let (log, removed) = self.run_truncation(disk, truncate).await;
+        self.log_loss(committed, log.log_end_offset());
+        let sent_below = match truncation {
+            TruncationTarget::To(end) => sent_below.min(end),
+            TruncationTarget::BeginAt(_) => Offset::ZERO,
+        };
+        self.update(|state, completed| {
+            state.possibly_committed_below =
+                (state.possibly_committed_below).min(log.log_end_offset());
+            state.log.take_back(log, sent_below);
+            state.on_records_removed(completed);
+            // Readers may wait for records that do not exist any more.
+            state.fetches.wake_all();
+        });
+        drop(held);
+        self.remove_truncated(removed)
+    }
+
+    pub(super) async fn run_truncation<T: Send + 'static>(
+        self: &Rc<Self>,
+        disk: ring::MountedFileSystem,
+        truncate: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let _watched = self.watch_write(disk);
+        // Retention may still be renaming files of this log.
+        disk.offload(ring::DiskCallKind::Change, || ()).await;
+        disk.offload(ring::DiskCallKind::Truncation, truncate).await
+    }
+
+    pub(super) fn remove_truncated(
+        &self,
+        removed: std::io::Result<Vec<DelayedFileRemoval>>,
+    ) -> Result<(), ErrorCode> {
+        let removals = removed.map_err(|error| {
+            let partition = self.name();
+            tracing::error!(%partition, %error, "could not truncate the log of a partition");
+            ErrorCode::KafkaStorageError
+        })?;
+        for removal in removals {
+            ring::spawn(removal.run());
+        }
+        Ok(())
+    }
+
+    /// Makes a truncation keep a copy of any record that the log has now. A directory that was put back can have the
+    /// only copy of committed records, and after a crash its checkpoint of the high watermark does not cover them all.
+    pub fn assume_all_committed(&self) {
+        let end = self.log().map_or(Offset::ZERO, |log| log.log_end_offset());
+        self.state.borrow_mut().possibly_committed_below = end;
+    }
+
+    /// Consumers may have read the `committed` records that are beyond the log's new `end`. Gaps of a compacted
+    /// log count as records.
+    fn log_loss(&self, committed: Range<Offset>, end: Offset) {
+        let records = committed.end.0 - end.max(committed.start).0;
+        if records > 0 {
+            tracing::warn!(
+                partition = %self.name(),
+                high_watermark = %committed.end,
+                to = %end,
+                "truncated a log below its high watermark: {records} committed records are lost, because the \
+                 leader does not have them. It was elected uncleanly, or has lost a part of its log"
+            );
+        }
+    }
+
+    /// A consumer is being sent records below `end`. A follower tracks that: an unclean election may remove
+    /// them.
+    pub fn on_sent(&self, end: Offset) {
+        let mut state = self.state.borrow_mut();
+        if state.role.leader().is_none() {
+            state.log.on_sent(end);
+        }
+    }
+
+    /// The smallest end of the log since this was last called, if the log was truncated.
+    pub fn take_truncated_to(&self) -> Option<Offset> {
+        self.state.borrow_mut().log.take_truncated_to()
+    }
+
+    /// Whether the log was truncated since [`Partition::take_truncated_to`].
+    pub fn is_truncated(&self) -> bool {
+        self.state.borrow().log.is_truncated()
+    }
+}
+
+/// Copies the records from `end` on if some of them are committed, since this may be their last replica. Blocking.
+fn keep_committed(log: &Log, end: Offset, high_watermark: Offset) {
+    let (partition, end) = (log.topic_partition(), end.max(log.local_start_offset()));
+    if end >= high_watermark {
+        return;
+    }
+    match log.copy_end(end) {
+        Ok(copy) => tracing::warn!(
+            %partition,
+            copy = %copy.display(),
+            "kept a copy of the committed records that the leader lacks; it is never deleted"
+        ),
+        Err(error) => tracing::error!(
+            %partition,
+            %error,
+            "could not keep a copy of the committed records that the leader lacks"
+        ),
+    }
+}
+
+impl PartitionMutableState {
+    pub(super) fn lend_log(&mut self, epoch: LeaderEpoch) -> Option<Log> {
+        if !matches!(self.role, ReplicaRole::Following(_)) || self.role.epoch() != epoch {
+            return None;
+        }
+        self.log.lend()
+    }
+}

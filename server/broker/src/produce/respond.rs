@@ -1,0 +1,174 @@
+//! Writes the response to a produce request step by step, and logs rejections.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use controller::image::MetadataImage;
+use engine::append::RecordError;
+use logging::rate_limit::LineLimit;
+use logging::text::Quoted;
+use node::metrics::requests::count_error_codes;
+use protocol::error::{ErrorCode, ResponseErrorCodeCounts};
+use protocol::ids::Uuid;
+use protocol::messages::produce::in_frame::{ProduceRequest, TopicProduceData};
+use protocol::messages::produce::{
+    BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceResponse,
+    TopicProduceResponse,
+};
+use protocol::wire::WireEncoder;
+
+use crate::partition::AppendOutcome;
+use crate::partition_walker::Step;
+use crate::request::{ApiRequest, ConnectionCloseReason, EncodedResponse, RequestOutcome};
+
+type ResponseStep<'a> = Step<TopicProduceData<'a>, (PartitionProduceData<'a>, AppendOutcome)>;
+
+/// A response that has the outcomes of some partitions.
+pub struct Response<'a> {
+    request: &'a ApiRequest,
+    image: &'a MetadataImage,
+    /// The topic of the next partitions: its name or its id.
+    topic: (Cow<'a, str>, Uuid),
+    body: Body,
+}
+
+enum Body {
+    Encoded(WireEncoder),
+    /// With acks=0 nothing is sent, and an error closes the connection.
+    Omitted(ResponseErrorCodeCounts),
+}
+
+impl<'a> Response<'a> {
+    pub fn begin(
+        request: &'a ApiRequest,
+        image: &'a MetadataImage,
+        asked: &ProduceRequest<'_>,
+    ) -> Self {
+        let body = if asked.acks == 0 {
+            Body::Omitted(ResponseErrorCodeCounts::default())
+        } else {
+            let mut encoder = request.begin_response();
+            let topics = asked.topic_data.len();
+            ProduceResponse::default().begin(&mut encoder, request.version(), topics);
+            Body::Encoded(encoder)
+        };
+        Response {
+            request,
+            image,
+            topic: (Cow::Borrowed(""), Uuid::ZERO),
+            body,
+        }
+    }
+
+    pub fn add(&mut self, step: ResponseStep<'a>) {
+        match &step {
+            Step::Topic(topic) => self.topic = (topic.name.clone(), topic.topic_id),
+            Step::Partition((part, outcome)) => {
+                let waited = Duration::from_micros(outcome.remote_time_us.into());
+                self.request.metrics.on_partition_waited(waited);
+                if outcome.error != ErrorCode::None {
+                    // No write has read the clock, whose latest reading ends the request's local time.
+                    ring::timer::read_clock();
+                    log_rejection(self.request, &self.topic_name(), part.index, outcome);
+                }
+            }
+            Step::End => {}
+        }
+        match (&mut self.body, step) {
+            (Body::Encoded(encoder), step) => write(step, encoder, self.request.version()),
+            (Body::Omitted(codes), Step::Partition((_, outcome))) => {
+                codes.add(outcome.error.code())
+            }
+            (Body::Omitted(_), _) => {}
+        }
+    }
+
+    pub fn finish(self) -> RequestOutcome {
+        let request = self.request;
+        let codes = match self.body {
+            Body::Encoded(mut encoder) => {
+                ProduceResponse::default().end_responses(&mut encoder, request.version());
+                return request.finish_response(encoder);
+            }
+            Body::Omitted(codes) => codes,
+        };
+        let Some((error, _)) = codes.iter().find(|(code, _)| !code.is_none()) else {
+            return Ok(EncodedResponse::new(Vec::new()));
+        };
+        // As in Kafka, the codes count although no response has them.
+        count_error_codes(request.api, &codes);
+        Err(ConnectionCloseReason(format!(
+            "a produce request with acks=0 failed with {}",
+            error.name()
+        )))
+    }
+
+    /// The name of the present topic, or its id if that is unknown.
+    fn topic_name(&self) -> Cow<'_, str> {
+        let (name, id) = &self.topic;
+        match self.image.topic_by_id(*id) {
+            _ if id.is_zero() => Cow::Borrowed(name),
+            Some(known) => Cow::Borrowed(&known.name),
+            None => Cow::Owned(id.to_string()),
+        }
+    }
+}
+
+fn log_rejection(request: &ApiRequest, topic: &str, partition: i32, outcome: &AppendOutcome) {
+    static LINES: LineLimit = LineLimit::few();
+    // The client finds the new leader by itself, or the partition logs the cause.
+    let is_explained = matches!(
+        outcome.error,
+        ErrorCode::NotLeaderOrFollower | ErrorCode::NotEnoughReplicas | ErrorCode::RequestTimedOut
+    );
+    if !is_explained && let Some(more) = LINES.due((topic, outcome.error)) {
+        let details = outcome.details.as_ref();
+        let message = details.and_then(|it| it.message.as_deref());
+        tracing::info!(
+            target: "server::handle::records::produce",
+            topic = %Quoted(topic),
+            partition,
+            client_id = %Quoted(&request.client_id()),
+            peer = %request.peer,
+            error = outcome.error.name(),
+            reason = %Quoted(message.unwrap_or(outcome.error.message())),
+            "refused a producer's records{more}"
+        );
+    }
+}
+
+fn write(step: ResponseStep<'_>, encoder: &mut WireEncoder, version: i16) {
+    match step {
+        Step::Topic(topic) => {
+            let response = TopicProduceResponse {
+                name: topic.name,
+                topic_id: topic.topic_id,
+                ..Default::default()
+            };
+            response.begin_partition_responses(encoder, version, topic.partition_data.len());
+        }
+        Step::Partition((part, outcome)) => {
+            let details = outcome.details.map(|it| *it).unwrap_or_default();
+            let response = PartitionProduceResponse {
+                index: part.index,
+                error_code: outcome.error.code(),
+                base_offset: outcome.base_offset.0,
+                log_append_time_ms: outcome.log_append_time.0,
+                log_start_offset: outcome.log_start_offset.0,
+                record_errors: record_errors(details.record_errors),
+                error_message: details.message.map(Cow::Owned),
+                ..Default::default()
+            };
+            response.write(encoder, version);
+        }
+        Step::End => TopicProduceResponse::default().end_partition_responses(encoder, version),
+    }
+}
+
+fn record_errors(errors: Vec<RecordError>) -> Vec<BatchIndexAndErrorMessage<'static>> {
+    let errors = errors.into_iter().map(|error| BatchIndexAndErrorMessage {
+        batch_index: error.batch_index,
+        batch_index_error_message: Some(Cow::Owned(error.message)),
+    });
+    errors.collect()
+}

@@ -1,0 +1,327 @@
+//! Replicates partitions from one leader: fetches, starts the writes for the response, and fetches again.
+//!
+//! The next fetch does not wait for a slow disk: it leaves out the partitions that are still being written. A
+//! failed partition does not stop the others (KIP-461).
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+use controller::zk_broker::wire_topic_id;
+use node::TopicIdPartition;
+use node::state::integer_hash_map::{TrustedKeyHashBuilder, TrustedKeyMap};
+use protocol::error::ErrorCode;
+use protocol::ids::BrokerId;
+use replication::fetch_session::FetchSessionHandler;
+use ring::event::{FirstFinishedFutureOutput, LocalNotify, first_of};
+
+use super::fetch_rate::ReplicaFetchRateMeter;
+use super::fetch_state::{FollowedPartition, PartitionFetchState};
+use super::topic_id_mapping::TopicNames;
+use crate::inter_broker::backoff::RetryBackoff;
+use crate::inter_broker::broker_connection::{
+    BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT,
+};
+use crate::inter_broker::endpoint::endpoint_of;
+use crate::partition::Partition;
+use crate::shard::Shard;
+
+/// How long a fetch waits for writes. Most take less, and then all partitions are fetched together.
+const WRITE_WAIT_MAX: Duration = Duration::from_millis(2);
+/// How long a new partition waits for the response to a fetch without it. An idle leader responds late, and
+/// producers may be waiting for this follower.
+const NEW_PARTITION_WAIT_MAX: Duration = Duration::from_millis(50);
+/// How long the leader waits for new records while partitions are left out because they are written.
+const WAIT_DURING_WRITES_MAX: Duration = Duration::from_millis(10);
+
+/// Replicates partitions from one leader, like Kafka's `ReplicaFetcherThread`.
+pub(super) struct ReplicaFetcher {
+    pub(super) leader: BrokerId,
+    pub(super) replicas: RefCell<TrustedKeyMap<TopicIdPartition, Rc<FollowedPartition>>>,
+    pub(super) session: RefCell<FetchSessionHandler<TopicIdPartition, TrustedKeyHashBuilder>>,
+    pub(super) topics: RefCell<TopicNames>,
+    /// Whether the session has the names of topics, not their ids.
+    pub(super) is_session_by_name: Cell<bool>,
+    /// The session has a topic that is no longer replicated, and whose name is forgotten.
+    pub(super) has_unnamed_topic: Cell<bool>,
+    paused: RefCell<Vec<Rc<FollowedPartition>>>,
+    pub(super) out_of_range: RefCell<Vec<Rc<FollowedPartition>>>,
+    pub(super) tiered: RefCell<Vec<Rc<FollowedPartition>>>,
+    /// The number of logs that are written or truncated.
+    busy: Cell<usize>,
+    /// Notified when a partition can be fetched.
+    pub(super) ready: LocalNotify,
+    /// Partitions were added since the last request.
+    has_new_partitions: Cell<bool>,
+    /// Notified when a partition is added.
+    added: LocalNotify,
+    /// There was a partition whose topic has no id, because the controller was older than topic ids.
+    pub(super) has_topics_without_id: Cell<bool>,
+    /// The responses since the fetcher last had no partitions.
+    pub(super) rate: RefCell<ReplicaFetchRateMeter>,
+}
+
+/// Why nothing can be fetched from a leader.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ReplicaFetchError {
+    #[error("its address is not known yet")]
+    NoEndpoint,
+    #[error(transparent)]
+    Connection(#[from] BrokerConnectionError),
+    #[error("it refused the request: {}", .0.name())]
+    Rejected(ErrorCode),
+    /// The connection closed without a response, as brokers do for versions that they do not know.
+    #[error(
+        "it closed the connection without an answer; if it still runs and its release is older, \
+         inter.broker.protocol.version must be set to that"
+    )]
+    NoResponse,
+}
+
+impl ReplicaFetcher {
+    pub(super) fn new(leader: BrokerId) -> Rc<ReplicaFetcher> {
+        Rc::new(ReplicaFetcher {
+            leader,
+            replicas: RefCell::default(),
+            session: RefCell::default(),
+            topics: RefCell::default(),
+            is_session_by_name: Cell::new(false),
+            has_unnamed_topic: Cell::new(false),
+            paused: RefCell::default(),
+            out_of_range: RefCell::default(),
+            tiered: RefCell::default(),
+            busy: Cell::new(0),
+            ready: LocalNotify::new(),
+            has_new_partitions: Cell::new(false),
+            has_topics_without_id: Cell::new(false),
+            added: LocalNotify::new(),
+            rate: RefCell::new(ReplicaFetchRateMeter::new(ring::timer::now())),
+        })
+    }
+
+    /// Fetches a partition from now on, in its present leader epoch.
+    pub(super) fn add(&self, partition: Rc<Partition>) {
+        let key = partition.key;
+        if wire_topic_id(key.topic_id).is_zero() {
+            self.has_topics_without_id.set(true);
+        }
+        let topic = partition.topic.clone();
+        let replica = FollowedPartition::new(partition);
+        let known = self.replicas.borrow_mut().insert(key, replica.clone());
+        if known.is_none() {
+            self.topics.borrow_mut().add(&topic, key.topic_id);
+        }
+        let delay_end = replica.partition.fetch_delay_end();
+        let first = delay_end.map_or(PartitionFetchState::Fetching, PartitionFetchState::Paused);
+        self.begin(&replica, first);
+        self.has_new_partitions.set(true);
+        self.added.notify();
+        self.ready.notify();
+    }
+
+    pub(super) fn remove(&self, key: &TopicIdPartition) {
+        if self.replicas.borrow_mut().remove(key).is_some()
+            && self.topics.borrow_mut().remove(key.topic_id)
+        {
+            self.has_unnamed_topic.set(true);
+        }
+        self.session.borrow_mut().exclude(*key);
+    }
+
+    /// Runs until the shard ends.
+    pub(super) async fn run(self: Rc<Self>, shard: Rc<Shard>) {
+        let mut retry = RetryBackoff::default();
+        loop {
+            while self.replicas.borrow().is_empty() {
+                self.has_topics_without_id.set(false);
+                self.ready.wait().await;
+                self.rate
+                    .replace(ReplicaFetchRateMeter::new(ring::timer::now()));
+            }
+            let Err(error) = self.replicate(&shard, &mut retry).await else {
+                continue;
+            };
+            self.session.borrow_mut().on_failure(None);
+            let pause = retry.on_failure(shard.config.replication.fetch_backoff);
+            if retry.is_first_failure() && !shard.is_stopping() {
+                tracing::warn!(
+                    leader = self.leader.0,
+                    partitions = self.replicas.borrow().len(),
+                    %error,
+                    "could not fetch from the leader of partitions; retrying"
+                );
+            }
+            ring::timer::sleep(pause).await;
+        }
+    }
+
+    /// Replicates over one connection, until no partition follows this leader or a new one has waited too
+    /// long for a response.
+    async fn replicate(
+        self: &Rc<Self>,
+        shard: &Rc<Shard>,
+        retry: &mut RetryBackoff,
+    ) -> Result<(), ReplicaFetchError> {
+        let endpoint = endpoint_of(shard, self.leader).ok_or(ReplicaFetchError::NoEndpoint)?;
+        let client_id = format!("broker-{}-fetcher-{}", shard.node.broker_id, shard.id.0);
+        let listeners = &shard.node.listener_security;
+        let connection =
+            BrokerConnection::open(listeners, &endpoint, client_id, CONNECT_TIMEOUT).await?;
+        let mut has_responded = false;
+        while !self.replicas.borrow().is_empty() {
+            self.end_pauses();
+            self.find_ranges(shard, &connection).await?;
+            if !self.tiered.borrow().is_empty() {
+                Box::pin(self.skip_tiered(shard, &connection)).await?;
+            }
+            self.hold_back_throttled(shard);
+            if !self.out_of_range.borrow().is_empty() {
+                continue;
+            }
+            if self.session.borrow().is_empty() {
+                let _ = ring::timer::timeout(self.shortest_pause_left(), self.ready.wait()).await;
+                continue;
+            }
+            self.has_new_partitions.set(false);
+            let fetched = self.fetch(shard, &connection);
+            match first_of(fetched, self.new_partition_timeout(&connection)).await {
+                FirstFinishedFutureOutput::A(Err(ReplicaFetchError::Connection(
+                    BrokerConnectionError::Closed,
+                ))) if !has_responded => {
+                    return Err(ReplicaFetchError::NoResponse);
+                }
+                FirstFinishedFutureOutput::A(fetched) => fetched?,
+                FirstFinishedFutureOutput::B(()) => {
+                    self.session.borrow_mut().on_failure(None);
+                    return Ok(());
+                }
+            }
+            has_responded = true;
+            self.rate.borrow_mut().record(ring::timer::now());
+            if retry.on_success() {
+                tracing::info!(
+                    leader = self.leader.0,
+                    "fetching from the leader of partitions again"
+                );
+            }
+            self.wait_for_writes().await;
+        }
+        Ok(())
+    }
+
+    /// How long the leader may wait for new records.
+    pub(super) fn wait_max(&self, configured: Duration) -> Duration {
+        match self.busy.get() {
+            0 => configured.min(self.shortest_pause_left()),
+            _ => configured.min(WAIT_DURING_WRITES_MAX),
+        }
+    }
+
+    /// Returns when a partition that was added after the last request has waited too long for a response that
+    /// has not even begun.
+    async fn new_partition_timeout(&self, connection: &BrokerConnection) {
+        while !self.has_new_partitions.get() {
+            self.added.wait().await;
+        }
+        ring::timer::sleep(NEW_PARTITION_WAIT_MAX).await;
+        while connection.is_receiving() {
+            ring::timer::sleep(NEW_PARTITION_WAIT_MAX).await;
+        }
+    }
+
+    async fn wait_for_writes(&self) {
+        let deadline = ring::timer::now() + WRITE_WAIT_MAX;
+        while self.busy.get() > 0 {
+            let left = deadline.saturating_duration_since(ring::timer::now());
+            if ring::timer::timeout(left, self.ready.wait()).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn end_pauses(&self) {
+        let now = ring::timer::now();
+        let is_over = |it: &mut Rc<FollowedPartition>| it.pause_end().is_none_or(|end| end <= now);
+        let over: Vec<_> = self.paused.borrow_mut().extract_if(.., is_over).collect();
+        for replica in over {
+            self.begin(&replica, PartitionFetchState::Fetching);
+        }
+    }
+
+    fn shortest_pause_left(&self) -> Duration {
+        let (paused, now) = (self.paused.borrow(), ring::timer::now());
+        let end = paused.iter().filter_map(|it| it.pause_end()).min();
+        end.map_or(ring::timer::LONGEST, |end| {
+            end.saturating_duration_since(now)
+        })
+    }
+
+    /// The log of a replica is written or truncated until [`ReplicaFetcher::end_work`].
+    pub(super) fn begin_work(&self, replica: &Rc<FollowedPartition>) {
+        self.busy.set(self.busy.get() + 1);
+        self.begin(replica, PartitionFetchState::Busy);
+    }
+
+    /// The log of a replica was written or truncated.
+    pub(super) fn end_work(
+        &self,
+        replica: &Rc<FollowedPartition>,
+        result: Result<(), ErrorCode>,
+        pause: Duration,
+    ) {
+        self.busy.set(self.busy.get() - 1);
+        replica.update_lag();
+        let next = match result {
+            Ok(()) => PartitionFetchState::Fetching,
+            // It follows another leader, or none.
+            Err(ErrorCode::NotLeaderOrFollower) => PartitionFetchState::Stopped,
+            Err(error) => {
+                let (next, consequence) = match replica.partition.is_offline() {
+                    true => (
+                        PartitionFetchState::Stopped,
+                        "the partition is not copied any more, because its log directory failed",
+                    ),
+                    false => (PartitionFetchState::paused_for(pause), "retrying"),
+                };
+                tracing::error!(
+                    partition = %replica.partition.name(),
+                    leader = self.leader.0,
+                    error = error.name(),
+                    "could not append records from the leader; {consequence}"
+                );
+                next
+            }
+        };
+        self.begin(replica, next);
+        self.ready.notify();
+    }
+
+    /// Begins an activity, unless the partition was removed or follows the leader of another epoch.
+    pub(super) fn begin(&self, replica: &Rc<FollowedPartition>, activity: PartitionFetchState) {
+        let key = replica.partition.key;
+        let replicas = self.replicas.borrow();
+        let known = replicas.get(&key);
+        if !known.is_some_and(|known| Rc::ptr_eq(known, replica)) {
+            return;
+        }
+        let activity = replica.permitted(activity);
+        replica.activity.set(activity);
+        let mut session = self.session.borrow_mut();
+        match activity {
+            PartitionFetchState::Fetching => session.fetch(key),
+            PartitionFetchState::Busy | PartitionFetchState::Stopped => session.exclude(key),
+            PartitionFetchState::Paused(_) => {
+                session.exclude(key);
+                self.paused.borrow_mut().push(replica.clone());
+            }
+            PartitionFetchState::Tiered => {
+                session.exclude(key);
+                self.tiered.borrow_mut().push(replica.clone());
+            }
+            PartitionFetchState::OutOfRange => {
+                session.exclude(key);
+                self.out_of_range.borrow_mut().push(replica.clone());
+            }
+        }
+    }
+}

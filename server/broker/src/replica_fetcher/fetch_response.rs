@@ -1,0 +1,162 @@
+//! Handles the leader's response to a follower's fetch, partition by partition.
+
+use std::borrow::Cow;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use node::TopicIdPartition;
+use protocol::error::ErrorCode;
+use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
+use protocol::messages::fetch::{FetchResponse, PartitionData};
+use protocol::wire::Records;
+use replication::{AfterFetch, EpochEnd, LeaderFetchResult};
+
+use super::fetch_loop::ReplicaFetcher;
+use super::fetch_state::{FollowedPartition, PartitionFetchState};
+use crate::inter_broker::broker_connection::{UndecodedInterBrokerResponse, error_of};
+use crate::partition::append_as_follower::FetchedRecords;
+use crate::partition::truncate_log::TruncationTarget;
+use crate::shard::Shard;
+
+impl ReplicaFetcher {
+    /// Begins to write what the leader returned.
+    pub(super) fn take(
+        self: &Rc<Self>,
+        shard: &Shard,
+        received: &UndecodedInterBrokerResponse,
+        response: FetchResponse<'_>,
+    ) {
+        for topic in response.responses {
+            let named = match topic.topic_id.is_zero() {
+                true => self.topics.borrow().id_of(&topic.topic),
+                false => None,
+            };
+            let topic_id = named.unwrap_or(topic.topic_id);
+            for data in topic.partitions {
+                let key = TopicIdPartition {
+                    topic_id,
+                    partition: PartitionIndex(data.partition_index),
+                };
+                let replica = self.replicas.borrow().get(&key).cloned();
+                if let Some(replica) = replica {
+                    self.take_partition(shard, &replica, &received.frame, data);
+                }
+            }
+        }
+    }
+
+    fn take_partition(
+        self: &Rc<Self>,
+        shard: &Shard,
+        replica: &Rc<FollowedPartition>,
+        frame: &Bytes,
+        data: PartitionData<'_>,
+    ) {
+        let (Some(requested), PartitionFetchState::Fetching) =
+            (replica.requested.get(), replica.activity.get())
+        else {
+            return; // Its epoch began after the request.
+        };
+        let received = match error_of(data.error_code) {
+            ErrorCode::None if data.diverging_epoch.end_offset >= 0 => {
+                LeaderFetchResult::Diverging(EpochEnd {
+                    epoch: LeaderEpoch(data.diverging_epoch.epoch),
+                    end: Offset(data.diverging_epoch.end_offset),
+                })
+            }
+            ErrorCode::None => LeaderFetchResult::Records,
+            error => LeaderFetchResult::Rejected(error),
+        };
+        if let LeaderFetchResult::Rejected(error) = received {
+            tracing::debug!(
+                partition = %replica.partition.name(),
+                leader = self.leader.0,
+                error = error.name(),
+                "the leader refused a fetch"
+            );
+        }
+        let fetched = FetchedRecords {
+            records: match data.records {
+                Some(Records::Bytes(Cow::Borrowed(records))) => frame.slice_ref(records),
+                _ => Bytes::new(),
+            },
+            high_watermark: Offset(data.high_watermark),
+            log_start: Offset(data.log_start_offset),
+        };
+        if !fetched.records.is_empty() && replica.partition.is_throttled() {
+            let (bytes, now) = (fetched.records.len(), ring::timer::now());
+            let mut throttle = shard.node.follower_throttle.lock().expect("lock poisoned");
+            throttle.record(bytes as u64, now);
+        }
+        if !matches!(received, LeaderFetchResult::Rejected(_)) {
+            replica.retry.borrow_mut().on_success();
+            replica.partition.on_leader_responded();
+        }
+        let step = replica.partition.step_after_fetch(&requested, received);
+        self.take_step(shard, replica, step, Some(fetched));
+    }
+
+    /// Takes the next step with a partition. `fetched` is what there is to append.
+    pub(super) fn take_step(
+        self: &Rc<Self>,
+        shard: &Shard,
+        replica: &Rc<FollowedPartition>,
+        step: AfterFetch,
+        fetched: Option<FetchedRecords>,
+    ) {
+        let pause = shard.config.replication.fetch_backoff;
+        match step {
+            AfterFetch::Append { epoch_max } => {
+                let fetched = fetched.expect("only a fetch is followed by an append");
+                replica.leader_high_watermark.set(fetched.high_watermark);
+                if fetched.records.is_empty() {
+                    replica.update_lag();
+                    replica.partition.append_fetched(fetched, epoch_max, |_| {});
+                    // If its log start has changed, the leader must know: it waits for that.
+                    if replica.partition.fetch_position().ok() != replica.requested.get() {
+                        self.begin(replica, PartitionFetchState::Fetching);
+                    }
+                    return;
+                }
+                if ring::buffer::pool().is_over_limit()
+                    && shard.is_stalled_for_memory(&replica.partition)
+                {
+                    // The write would keep the memory of the whole response.
+                    return self.begin(replica, PartitionFetchState::paused_for(pause));
+                }
+                self.begin_work(replica);
+                let (this, written) = (self.clone(), replica.clone());
+                let done = move |result| this.end_work(&written, result, pause);
+                replica.partition.append_fetched(fetched, epoch_max, done);
+            }
+            AfterFetch::Truncate(end) => self.truncate(replica, TruncationTarget::To(end), pause),
+            AfterFetch::BeginAt(start) => {
+                self.truncate(replica, TruncationTarget::BeginAt(start), pause)
+            }
+            AfterFetch::RequestRange => self.begin(replica, PartitionFetchState::OutOfRange),
+            AfterFetch::SkipTiered => self.begin(replica, PartitionFetchState::Tiered),
+            AfterFetch::Fetch => self.begin(replica, PartitionFetchState::Fetching),
+            AfterFetch::Pause => {
+                let pause = replica.retry.borrow_mut().on_failure(pause);
+                self.begin(replica, PartitionFetchState::paused_for(pause));
+            }
+            AfterFetch::AwaitEpoch => self.begin(replica, PartitionFetchState::Stopped),
+        }
+    }
+
+    fn truncate(
+        self: &Rc<Self>,
+        replica: &Rc<FollowedPartition>,
+        truncation: TruncationTarget,
+        pause: Duration,
+    ) {
+        self.begin_work(replica);
+        let epoch = replica.partition.leader_epoch();
+        let (this, replica) = (self.clone(), replica.clone());
+        ring::spawn(async move {
+            let truncated = replica.partition.truncate(truncation, epoch).await;
+            this.end_work(&replica, truncated, pause);
+        });
+    }
+}

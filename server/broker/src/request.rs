@@ -1,0 +1,299 @@
+//! A request with its frame and header, and the encoding of its response.
+
+pub mod frame;
+
+use std::borrow::Cow;
+use std::cell::Cell;
+use std::net::SocketAddr;
+
+use bytes::{Buf, Bytes};
+use node::metrics::requests::{HandlerMetricLabelAndRemoteTime, count_error_codes};
+use node::quota::request_quotas::QuotasOfRequest;
+use node::state::share_sessions::ConnectionId;
+use protocol::api::ApiKey;
+use protocol::messages::header::{RequestHeader, ResponseHeader};
+use protocol::wire::{DecodeError, EncodeError, EncodedFrame, WireDecoder, WireEncoder};
+use ring::buffer::BufferPoolAccountingGuard;
+use ring::event::OneshotSender;
+use ring::net::BytesOrFileSliceToSend;
+use security::principal::KafkaPrincipal;
+
+use crate::shard::Shard;
+use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, LargeRequestMemoryPermit};
+
+/// The size at the beginning of a frame.
+pub const SIZE_PREFIX_BYTES: usize = 4;
+/// Error messages are included while a response is shorter than this number of bytes plus a multiple of the
+/// frame's size.
+const TEXTS_BASE_BYTES: usize = 1024 * 1024;
+const TEXTS_PER_FRAME_BYTE: usize = 4;
+/// The usual size of responses without records.
+const RESPONSE_BYTES_USUAL: usize = 512;
+/// The memory of smaller responses is not counted.
+const CHARGED_BYTES_MIN: usize = 16 * 1024;
+/// The memory budget of a request that is decoded completely, including its response: a multiple of the
+/// frame's size, and a fixed part.
+const BUDGET_PER_FRAME_BYTE: usize = 7;
+const BUDGET_BASE_BYTES: usize = 24 * 1024 * 1024;
+/// The cost of an array element: copies of it, the element of the response, and its encoding.
+/// `tests/end_to_end/hostile_counts.rs` sends requests just below the limit. An OffsetCommit of 100,000
+/// partitions costs 34 MB, and its frame allows at least 35 MB. Kafka is limited only by its heap.
+const TIMES_AN_ELEMENT: usize = 4;
+const BYTES_BEYOND_AN_ELEMENT: usize = 144;
+
+/// The memory budget of a request that is decoded completely.
+pub fn budget_bytes(frame_bytes: usize) -> usize {
+    BUDGET_PER_FRAME_BYTE * frame_bytes + BUDGET_BASE_BYTES
+}
+
+/// What a handler returns.
+pub type RequestOutcome = Result<EncodedResponse, ConnectionCloseReason>;
+
+/// A response that can be sent.
+pub struct EncodedResponse {
+    /// Its data and file slices, including the size prefix. There are none if the request has no response (a produce
+    /// request with acks=0).
+    pub pieces: Vec<BytesOrFileSliceToSend>,
+    pub metrics: HandlerMetricLabelAndRemoteTime,
+}
+
+impl EncodedResponse {
+    /// A response about which no handler has noted anything.
+    pub fn new(pieces: Vec<BytesOrFileSliceToSend>) -> EncodedResponse {
+        let metrics = HandlerMetricLabelAndRemoteTime::default();
+        EncodedResponse { pieces, metrics }
+    }
+}
+
+/// Why a request closes its connection, after earlier responses are sent. It is logged.
+pub struct ConnectionCloseReason(pub String);
+
+/// A request with a valid header and a supported version.
+pub struct ApiRequest {
+    /// The frame, without the size prefix.
+    pub frame: Bytes,
+    /// The index of the body in the frame.
+    pub body_at: usize,
+    pub api: ApiKey,
+    pub api_version: i16,
+    pub correlation_id: i32,
+    pub peer: SocketAddr,
+    /// The principal that the connection had when the request began.
+    pub principal: KafkaPrincipal,
+    /// The number of the listener, which determines the advertised addresses in responses.
+    pub listener: usize,
+    /// The connection, once it has sent a ShareFetch.
+    pub share_connection: Option<ConnectionId>,
+    /// Whether a broker has forwarded it in an Envelope.
+    pub is_forwarded: bool,
+    /// Counts the request, and sets the throttle time of its response.
+    pub quotas: QuotasOfRequest,
+    /// Returned with the response.
+    pub metrics: HandlerMetricLabelAndRemoteTime,
+    /// The permit of a large request, held until its response is sent.
+    pub permit: Cell<Option<LargeRequestMemoryPermit>>,
+    /// Dropped when the next request of the connection may start, if that waits for this one.
+    pub next: Cell<Option<OneshotSender<()>>>,
+}
+
+impl ApiRequest {
+    pub fn version(&self) -> i16 {
+        self.api_version
+    }
+
+    /// Lets the next request start, because its appends can no longer overtake those of this one.
+    pub fn let_next_begin(&self) {
+        drop(self.next.take());
+    }
+
+    /// The `client.id` in the header.
+    pub fn client_id(&self) -> String {
+        let mut decoder = WireDecoder::new(&self.frame);
+        let version = self.api.spec().request_header_version(self.api_version);
+        let header = RequestHeader::decode(&mut decoder, version);
+        let client_id = header.ok().and_then(|header| header.client_id);
+        client_id.map_or_else(String::new, Cow::into_owned)
+    }
+
+    /// The client's address in Java's format.
+    pub fn client_host(&self) -> String {
+        format!("/{}", self.peer.ip().to_canonical())
+    }
+
+    /// Decodes the body. A body that is invalid or exceeds its memory budget closes the connection.
+    pub fn body<'a, T>(
+        &'a self,
+        decode: impl FnOnce(&mut WireDecoder<'a>, i16) -> Result<T, DecodeError>,
+    ) -> Result<T, ConnectionCloseReason> {
+        let budget = budget_bytes(self.frame.len());
+        let mut decoder = WireDecoder::with_weights(
+            &self.frame[self.body_at..],
+            budget,
+            TIMES_AN_ELEMENT,
+            BYTES_BEYOND_AN_ELEMENT,
+        );
+        decode(&mut decoder, self.api_version).map_err(|error| self.undecodable(&error))
+    }
+
+    fn undecodable(&self, error: &DecodeError) -> ConnectionCloseReason {
+        let (api, version) = (self.api, self.api_version);
+        ConnectionCloseReason(format!(
+            "{api:?} version {version} cannot be decoded: {error}"
+        ))
+    }
+
+    /// Decodes the body of a request from a broker of the cluster, which may name very many partitions:
+    /// on another thread, and with a larger memory budget.
+    pub async fn body_from_peer<T: Send + 'static>(
+        &self,
+        decode: impl FnOnce(&mut WireDecoder<'_>, i16) -> Result<T, DecodeError> + Send + 'static,
+    ) -> Result<T, ConnectionCloseReason> {
+        let (body, version) = (self.frame.slice(self.body_at..), self.api_version);
+        let decoded = ring::compute(move || decode(&mut WireDecoder::from_peer(&body), version));
+        decoded.await.map_err(|error| self.undecodable(&error))
+    }
+
+    /// Encodes the response.
+    pub fn respond<T>(
+        &self,
+        body: &T,
+        encode: impl FnOnce(&T, &mut WireEncoder, i16) -> Result<(), EncodeError>,
+    ) -> RequestOutcome {
+        self.respond_with_slices(body, encode, no_slice)
+    }
+
+    /// Encodes the response. Its external record sets are sent from files; `slice` returns the piece of a
+    /// token.
+    pub fn respond_with_slices<T>(
+        &self,
+        body: &T,
+        encode: impl FnOnce(&T, &mut WireEncoder, i16) -> Result<(), EncodeError>,
+        slice: impl FnMut(u64) -> BytesOrFileSliceToSend,
+    ) -> RequestOutcome {
+        let mut encoder = self.begin_response();
+        // The encoder keeps the first error.
+        let _ = encode(body, &mut encoder, self.api_version);
+        self.finish_response_with_slices(encoder, slice)
+    }
+
+    /// Begins a response with its header, for bodies that are encoded element by element.
+    pub fn begin_response(&self) -> WireEncoder {
+        let mut encoder = WireEncoder::with_capacity(RESPONSE_BYTES_USUAL);
+        encoder.i32(0); // The size, filled in at the end.
+        let header = ResponseHeader {
+            correlation_id: self.correlation_id,
+        };
+        let header_version = self.api.spec().response_header_version(self.api_version);
+        // The encoder keeps the first error.
+        let _ = header.encode(&mut encoder, header_version);
+        encoder
+    }
+
+    /// Completes a response that [`ApiRequest::begin_response`] began.
+    pub fn finish_response(&self, encoder: WireEncoder) -> RequestOutcome {
+        self.finish_response_with_slices(encoder, no_slice)
+    }
+
+    /// Completes a response with record sets from files.
+    pub fn finish_response_with_slices(
+        &self,
+        mut encoder: WireEncoder,
+        slice: impl FnMut(u64) -> BytesOrFileSliceToSend,
+    ) -> RequestOutcome {
+        self.quotas.complete(&mut encoder);
+        let fits = i32::try_from(encoder.wire_len()).map_err(|_| EncodeError::TooLong);
+        match encoder.status().and(fits.map(drop)) {
+            Ok(()) => {
+                count_error_codes(self.api, encoder.error_codes());
+                Ok(EncodedResponse {
+                    pieces: pieces(encoder.finish(), slice, self.permit.take()),
+                    metrics: self.metrics.clone(),
+                })
+            }
+            Err(error) => {
+                let (api, version) = (self.api, self.api_version);
+                tracing::error!(?api, version, %error, "could not encode a reply");
+                let reason = format!("{api:?} version {version} reply: {error}");
+                Err(ConnectionCloseReason(reason))
+            }
+        }
+    }
+
+    /// Whether the response is short enough to include error messages, which may be much longer than the
+    /// invalid elements.
+    pub fn has_room_for_texts(&self, encoder: &WireEncoder) -> bool {
+        encoder.len() < TEXTS_BASE_BYTES + TEXTS_PER_FRAME_BYTE * self.frame.len()
+    }
+
+    /// Waits until memory is available for a response of `bytes`, which is much larger than the request.
+    pub async fn wait_for_room(&self, shard: &Shard, bytes: usize) {
+        let mut permit = self.permit.take();
+        if permit.is_none() && bytes >= LARGE_REQUEST_BYTES {
+            permit = Some(shard.admission.admit(bytes).await);
+        }
+        self.permit.set(permit);
+    }
+}
+
+/// The encoded response, which counts as used memory until it is sent.
+struct AccountedBytes {
+    bytes: Vec<u8>,
+    _permit: Option<LargeRequestMemoryPermit>,
+    _charge: Option<BufferPoolAccountingGuard>,
+}
+
+impl AsRef<[u8]> for AccountedBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// Converts an encoded response. The memory of small ones is not counted.
+fn held(bytes: Vec<u8>, mut permit: Option<LargeRequestMemoryPermit>) -> Bytes {
+    if bytes.capacity() < CHARGED_BYTES_MIN && permit.is_none() {
+        return Bytes::from(bytes);
+    }
+    let charge = match &mut permit {
+        Some(permit) => {
+            permit.resize(bytes.capacity());
+            None
+        }
+        None => Some(BufferPoolAccountingGuard::new(bytes.capacity())),
+    };
+    Bytes::from_owner(AccountedBytes {
+        bytes,
+        _permit: permit,
+        _charge: charge,
+    })
+}
+
+/// Unlike a closure it has one type in all responses, so that they share the code that completes them.
+fn no_slice(_token: u64) -> BytesOrFileSliceToSend {
+    unreachable!("this response has no file slices")
+}
+
+fn pieces(
+    encoded: EncodedFrame,
+    mut slice: impl FnMut(u64) -> BytesOrFileSliceToSend,
+    permit: Option<LargeRequestMemoryPermit>,
+) -> Vec<BytesOrFileSliceToSend> {
+    let EncodedFrame { mut bytes, splices } = encoded;
+    let external: usize = splices.iter().map(|splice| splice.len as usize).sum();
+    let size = (bytes.len() + external - SIZE_PREFIX_BYTES) as i32;
+    bytes[..SIZE_PREFIX_BYTES].copy_from_slice(&size.to_be_bytes());
+    let mut bytes = held(bytes, permit);
+    let mut pieces = Vec::with_capacity(2 * splices.len() + 1);
+    let mut at = 0;
+    for splice in splices {
+        if splice.at > at {
+            pieces.push(BytesOrFileSliceToSend::Bytes(bytes.slice(at..splice.at)));
+            at = splice.at;
+        }
+        pieces.push(slice(splice.token));
+    }
+    if at < bytes.len() {
+        bytes.advance(at);
+        pieces.push(BytesOrFileSliceToSend::Bytes(bytes));
+    }
+    pieces
+}

@@ -1,0 +1,265 @@
+//! Sends requests and responses between shards. Each shard has a mailbox. A request runs on the shard that
+//! owns the data, and the response is sent to the mailbox of the requesting shard.
+//!
+//! A request to the same shard runs at once. Messages are handled without waiting, so two shards that send to
+//! each other cannot block each other.
+//!
+//! Invariants: messages from one shard to another keep their order. A request gets exactly one response; if
+//! its sender is dropped without one, the requesting shard panics.
+//!
+//! Requests are closures: one allocation each costs less than an enum of all requests saves.
+
+use std::any::Any;
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use node::metrics::scalars::ShardCounterKind;
+use node::state::integer_hash_map::TrustedKeyMap;
+use ring::event::{OneshotReceiver, OneshotSender, oneshot};
+use ring::mailbox::MailboxSender;
+
+use crate::shard::{Shard, ShardId};
+
+/// A request to another shard. `serve` runs on that shard. It may respond at once or later, but must not
+/// block.
+pub trait ShardRequest: Send + 'static {
+    type Response: Send + 'static;
+
+    /// Handles the request on the receiving shard.
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>);
+}
+
+/// Work for the shard whose mailbox it is in.
+pub type ShardMessage = Box<dyn FnOnce(&Rc<Shard>) + Send>;
+
+/// The capacity of a mailbox. If it is full, the sender keeps its messages in order and retries.
+pub const MAILBOX_MESSAGES_MAX: usize = 4096;
+
+/// Sends the response to a shard request.
+pub enum ShardResponseSender<A> {
+    /// The request came from this shard.
+    Local(OneshotSender<A>),
+    /// The request came from another shard. The outbox is that of the responding shard.
+    Remote(ShardResponseAddress<A>, Rc<ShardOutbox>),
+}
+
+impl<A: Send + 'static> ShardResponseSender<A> {
+    pub fn put(self, response: A) {
+        let (to, from) = match self {
+            ShardResponseSender::Local(sender) => return sender.send(response),
+            ShardResponseSender::Remote(handle, from) => (handle, from),
+        };
+        let (requester, call) = (to.requester, to.call);
+        if requester == from.own_id {
+            return from.resolve(call, response);
+        }
+        let resolve = move |shard: &Rc<Shard>| shard.outbox.resolve(call, response);
+        from.post(requester, Box::new(resolve));
+    }
+}
+
+/// Where a response is sent: it is passed to the other shard with the request. One more handle allows a
+/// second, later response.
+pub struct ShardResponseAddress<A> {
+    requester: ShardId,
+    /// The number of the request on that shard.
+    call: u64,
+    response: PhantomData<fn(A)>,
+}
+
+impl<A> ShardResponseAddress<A> {
+    /// Converts the handle into a sender, on the shard that will respond.
+    pub fn done(self, shard: &Shard) -> ShardResponseSender<A> {
+        ShardResponseSender::Remote(self, shard.outbox.clone())
+    }
+}
+
+/// The response to a shard request, as a future.
+pub struct PendingShardResponse<A> {
+    receiver: OneshotReceiver<A>,
+    call: Option<(Rc<ShardOutbox>, u64)>,
+}
+
+impl<A> Future for PendingShardResponse<A> {
+    type Output = A;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<A> {
+        let response = ready!(Pin::new(&mut self.receiver).poll(context));
+        Poll::Ready(response.expect("every request gets a response"))
+    }
+}
+
+impl<A> Drop for PendingShardResponse<A> {
+    fn drop(&mut self) {
+        if let Some((outbox, call)) = &self.call {
+            outbox.calls.borrow_mut().remove(call);
+        }
+    }
+}
+
+/// Sends one shard's messages to the mailboxes of the others.
+pub struct ShardOutbox {
+    own_id: ShardId,
+    senders: Vec<MailboxSender<ShardMessage>>,
+    waiting: Vec<RefCell<VecDeque<ShardMessage>>>,
+    /// The number of messages in `waiting`. It is read before every receive.
+    backlog: Cell<usize>,
+    retrying: Cell<bool>,
+    calls: RefCell<TrustedKeyMap<u64, Box<dyn Any>>>,
+    next_call: Cell<u64>,
+}
+
+impl ShardOutbox {
+    /// The outbox of shard `own_id`; `senders[n]` writes to shard n's mailbox.
+    pub fn new(own_id: ShardId, senders: Vec<MailboxSender<ShardMessage>>) -> Rc<ShardOutbox> {
+        let waiting = senders.iter().map(|_| RefCell::default()).collect();
+        Rc::new(ShardOutbox {
+            own_id,
+            senders,
+            waiting,
+            backlog: Cell::new(0),
+            retrying: Cell::new(false),
+            calls: RefCell::default(),
+            next_call: Cell::new(0),
+        })
+    }
+
+    /// Sends a message to another shard, in order after those sent before.
+    pub fn post(self: &Rc<Self>, to: ShardId, message: ShardMessage) {
+        let mut waiting = self.waiting[to.0].borrow_mut();
+        if waiting.is_empty() {
+            match self.senders[to.0].try_send(message) {
+                Ok(()) => return,
+                Err(full) => waiting.push_back(full.0),
+            }
+        } else {
+            waiting.push_back(message);
+        }
+        drop(waiting);
+        self.backlog.update(|messages| messages + 1);
+        ShardCounterKind::MessagesDelayedByMailbox.add(1);
+        if !self.retrying.replace(true) {
+            ring::spawn(self.clone().retry());
+        }
+    }
+
+    /// The number of messages that wait for a full mailbox. Connections are not read in the meantime.
+    pub fn backlog(&self) -> usize {
+        self.backlog.get()
+    }
+
+    async fn retry(self: Rc<Self>) {
+        while self.backlog() > 0 {
+            ring::timer::sleep(std::time::Duration::from_micros(200)).await;
+            for (to, waiting) in self.waiting.iter().enumerate() {
+                let mut waiting = waiting.borrow_mut();
+                while let Some(message) = waiting.pop_front() {
+                    if let Err(full) = self.senders[to].try_send(message) {
+                        waiting.push_front(full.0);
+                        break;
+                    }
+                    self.backlog.update(|messages| messages - 1);
+                }
+            }
+        }
+        self.retrying.set(false);
+    }
+
+    fn resolve<A: 'static>(&self, call: u64, response: A) {
+        let Some(sender) = self.calls.borrow_mut().remove(&call) else {
+            return; // The request was cancelled, because its connection was closed.
+        };
+        let sender = sender
+            .downcast::<OneshotSender<A>>()
+            .expect("a response has its request's type");
+        sender.send(response);
+    }
+}
+
+impl Shard {
+    /// Sends a request to shard `to`. It is sent before this returns, so that requests to one shard are
+    /// served in the order of the calls.
+    pub fn send_request<Q: ShardRequest>(
+        self: &Rc<Self>,
+        to: ShardId,
+        request: Q,
+    ) -> PendingShardResponse<Q::Response> {
+        if to == self.id {
+            let (sender, receiver) = oneshot();
+            request.serve(self, ShardResponseSender::Local(sender));
+            return PendingShardResponse {
+                receiver,
+                call: None,
+            };
+        }
+        let (handle, pending) = self.promise();
+        let serve = move |shard: &Rc<Shard>| request.serve(shard, handle.done(shard));
+        self.outbox.post(to, self.measured(Box::new(serve)));
+        pending
+    }
+
+    /// Makes the time of a message count for the quota of the client whose request sends it.
+    fn measured(&self, message: ShardMessage) -> ShardMessage {
+        match self.quotas.measured_time() {
+            None => message,
+            Some(time) => Box::new(move |shard: &Rc<Shard>| time.measure(|| message(shard))),
+        }
+    }
+
+    /// Sends a request to every shard, and then waits for all responses, which are in the order of the shards.
+    pub async fn broadcast<Q: ShardRequest>(
+        self: &Rc<Self>,
+        request: impl Fn() -> Q,
+    ) -> Vec<Q::Response> {
+        let send = |to| self.send_request(to, request());
+        let pending: Vec<_> = self.ids().map(send).collect();
+        let mut responses = Vec::with_capacity(pending.len());
+        for response in pending {
+            responses.push(response.await);
+        }
+        responses
+    }
+
+    /// Creates a handle to pass with a request, and the future of the response that is sent through it.
+    pub fn promise<A: Send + 'static>(&self) -> (ShardResponseAddress<A>, PendingShardResponse<A>) {
+        let (sender, receiver) = oneshot();
+        let outbox = &self.outbox;
+        let call = outbox.next_call.replace(outbox.next_call.get() + 1);
+        outbox.calls.borrow_mut().insert(call, Box::new(sender));
+        let promise = ShardResponseAddress {
+            requester: outbox.own_id,
+            call,
+            response: PhantomData,
+        };
+        let call = Some((outbox.clone(), call));
+        (promise, PendingShardResponse { receiver, call })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_that_wait_for_a_full_mailbox_are_counted() {
+        let runtime = ring::Runtime::new(ring::RuntimeOptions::default());
+        runtime.unwrap().block_on(async {
+            let (sender, mut mailbox) = ring::mailbox::channel(4);
+            let outbox = ShardOutbox::new(ShardId(1), vec![sender]);
+            for _ in 0..7 {
+                outbox.post(ShardId(0), Box::new(|_| {}));
+            }
+            assert_eq!(ShardCounterKind::MessagesDelayedByMailbox.get(), 3);
+            assert_eq!(outbox.backlog(), 3);
+            let mut received = Vec::new();
+            while received.len() < 7 {
+                mailbox.recv_batch(&mut received).await;
+            }
+            assert_eq!(outbox.backlog(), 0);
+        });
+    }
+}

@@ -1,0 +1,63 @@
+//! Finds the base offsets of segments by age (ListOffsets version 0) on the shard that owns the
+//! partitions.
+
+use std::rc::Rc;
+
+use engine::ListOffsetsQuery;
+use node::{TopicIdPartition, clock};
+use protocol::error::ErrorCode;
+use protocol::ids::Offset;
+
+use crate::partition::kafka_error;
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+
+/// One partition of a ListOffsets request of version 0.
+pub struct ListOffsetsV0PartitionQuery {
+    pub key: TopicIdPartition,
+    /// The requested segments.
+    pub query: ListOffsetsQuery,
+    /// The maximum number of offsets.
+    pub count_max: usize,
+}
+
+/// One request's partitions on one shard. The response has the offsets of each, newest first.
+pub struct ListOffsetsV0ShardRequest {
+    pub partitions: Vec<ListOffsetsV0PartitionQuery>,
+}
+
+impl ShardRequest for ListOffsetsV0ShardRequest {
+    type Response = Vec<Result<Vec<Offset>, ErrorCode>>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        let shard = shard.clone();
+        ring::spawn(async move {
+            let mut results = Vec::with_capacity(self.partitions.len());
+            for requested in self.partitions {
+                results.push(find(&shard, requested).await);
+            }
+            done.put(results);
+        });
+    }
+}
+
+async fn find(
+    shard: &Shard,
+    requested: ListOffsetsV0PartitionQuery,
+) -> Result<Vec<Offset>, ErrorCode> {
+    let partition = shard.partition(&requested.key);
+    let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
+    let high_watermark = partition.leader()?.high_watermark();
+    let segments = partition.log()?.segment_offsets();
+    let (query, count_max, now) = (requested.query, requested.count_max, clock::now_ms());
+    let disk = partition.log()?.disk();
+    let look_up = move || segments.run_blocking(query, now, count_max);
+    let found = disk.offload(ring::DiskCallKind::Lookup, look_up).await;
+    let mut found = found.map_err(|error| kafka_error::of_io(&error))?;
+    // Consumers cannot read beyond the high watermark, which takes the place of later offsets.
+    if found.first().is_some_and(|first| *first > high_watermark) {
+        found.retain(|offset| *offset <= high_watermark);
+        found.insert(0, high_watermark);
+    }
+    Ok(found)
+}

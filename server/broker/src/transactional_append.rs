@@ -1,0 +1,270 @@
+//! Appends transactional batches of a produce request. If a transaction has not written to a
+//! partition yet, the transaction coordinator first confirms that it includes the partition
+//! (KIP-890). With version 2 the coordinator adds the partition instead.
+//!
+//! The owning shard appends a batch if its transaction is open in the partition. Otherwise it
+//! returns the batch with a guard, and the batch is sent again with that guard after the
+//! confirmation. A marker appended in between invalidates the guard, so nothing is appended to a
+//! transaction that has ended.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use coordinator::state_machine::ProducerIdAndEpoch;
+use coordinator::transaction::{TransactionVersion, TxnTopicPartition};
+use engine::append::AppendOrigin;
+use engine::{BatchToVerify, VerificationGuard};
+use node::{TopicIdPartition, clock};
+use protocol::batch::BatchHeader;
+use protocol::error::ErrorCode;
+
+use crate::handlers;
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::{AppendErrorDetails, AppendOutcome};
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseAddress, ShardResponseSender};
+use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
+use crate::shard_requests::split_by_shard::PartitionsByShard;
+use crate::transaction::ProduceTransaction;
+
+/// Batches of coordinators have no sequence numbers.
+const NO_SEQUENCE: i32 = -1;
+
+/// The result of the first attempt to append a batch.
+enum TxnAppendFirstAttemptResult {
+    /// The batch was rejected before it was sent to a shard.
+    Ended(AppendOutcome),
+    /// The batch is being appended. The outcome is among those promised by the shard request with this
+    /// number.
+    Appending(usize),
+    /// The transaction must be verified; then the batch is sent again.
+    Unverified(PartitionToAppend),
+}
+
+/// Sends a request's batches to one shard. Returns at once an attempt for each partition, in
+/// order; the outcomes of the appends follow through `outcomes`.
+struct TxnAppendShardRequest {
+    partitions: AppendShardRequest,
+    version: TransactionVersion,
+    number: usize,
+    outcomes: ShardResponseAddress<Vec<AppendOutcome>>,
+}
+
+/// Appends the batches of a request. `shard_request` builds the request for one shard. `placed` is
+/// called as soon as later requests can no longer overtake any batch. The outcomes are in the
+/// order of the request.
+pub async fn append(
+    shard: &Rc<Shard>,
+    transaction: &ProduceTransaction,
+    scatter: PartitionsByShard<PartitionToAppend, AppendOutcome>,
+    mut shard_request: impl FnMut(Vec<PartitionToAppend>) -> AppendShardRequest,
+    placed: impl FnOnce(),
+) -> Vec<AppendOutcome> {
+    let mut promised = Vec::new();
+    let attempts = scatter.map_results(TxnAppendFirstAttemptResult::Ended);
+    let attempts = attempts.gather(shard, |partitions| {
+        let (outcomes, pending) = shard.promise();
+        promised.push(pending);
+        TxnAppendShardRequest {
+            partitions: shard_request(partitions),
+            version: transaction.version,
+            number: promised.len() - 1,
+            outcomes,
+        }
+    });
+    let attempts = attempts.await;
+    let before_verification = ring::timer::latest();
+    let rejections = rejections(shard, transaction, &attempts).await;
+    let verification_time = ring::timer::latest().saturating_duration_since(before_verification);
+    let mut placed_by = Vec::with_capacity(attempts.len());
+    let mut again = PartitionsByShard::default();
+    for (attempt, rejection) in attempts.into_iter().zip(rejections) {
+        placed_by.push(match attempt {
+            TxnAppendFirstAttemptResult::Appending(number) => Some(number),
+            TxnAppendFirstAttemptResult::Ended(_) | TxnAppendFirstAttemptResult::Unverified(_) => {
+                None
+            }
+        });
+        match (attempt, rejection) {
+            (TxnAppendFirstAttemptResult::Appending(_), _) => {}
+            (TxnAppendFirstAttemptResult::Ended(outcome), _)
+            | (TxnAppendFirstAttemptResult::Unverified(_), Some(outcome)) => {
+                again.add_result(outcome);
+            }
+            (TxnAppendFirstAttemptResult::Unverified(part), None) => {
+                again.add(shard.owner(&part.key), part)
+            }
+        }
+    }
+    let again = again.send_requests(shard, shard_request);
+    placed();
+    let mut again = again.results().await.into_iter();
+    let mut outcomes = Vec::with_capacity(promised.len());
+    for promised in promised {
+        outcomes.push(promised.await.into_iter());
+    }
+    let outcome_of = |number: Option<usize>| match number {
+        Some(number) => outcomes[number].next(),
+        None => again
+            .next()
+            .map(|it| it.after_remote_wait(verification_time)),
+    };
+    let outcomes = placed_by.into_iter().map(outcome_of);
+    outcomes
+        .map(|outcome| outcome.expect("one outcome for each part"))
+        .collect()
+}
+
+/// Verifies the attempts that need it. Returns an entry for each attempt, which is an outcome if
+/// the coordinator rejected it.
+async fn rejections(
+    shard: &Rc<Shard>,
+    transaction: &ProduceTransaction,
+    attempts: &[TxnAppendFirstAttemptResult],
+) -> Vec<Option<AppendOutcome>> {
+    let image = shard.image();
+    let name = |attempt: &TxnAppendFirstAttemptResult| {
+        let TxnAppendFirstAttemptResult::Unverified(part) = attempt else {
+            return None;
+        };
+        let topic = image.topic_by_id(part.key.topic_id)?;
+        Some(TxnTopicPartition {
+            topic: topic.name.clone(),
+            partition: part.key.partition,
+        })
+    };
+    let names: BTreeSet<_> = attempts.iter().filter_map(name).collect();
+    if names.is_empty() {
+        return attempts.iter().map(|_| None).collect();
+    }
+    let verified = handlers::of(shard)
+        .verify_transaction(shard, transaction, names)
+        .await;
+    let rejection = |attempt: &TxnAppendFirstAttemptResult| {
+        let name = name(attempt)?;
+        match &verified {
+            Err(error) => Some(rejected(transaction, *error)),
+            Ok(rejections) => {
+                let (_, error) = rejections.iter().find(|(of, _)| *of == name)?;
+                Some(rejected(transaction, *error))
+            }
+        }
+    };
+    attempts.iter().map(rejection).collect()
+}
+
+/// The outcome for a producer whose transaction the coordinator did not confirm. Transient errors
+/// are returned as one that all clients retry.
+fn rejected(transaction: &ProduceTransaction, error: ErrorCode) -> AppendOutcome {
+    let (error, message) = match transaction.client_error(error) {
+        ErrorCode::InvalidTxnState => (
+            ErrorCode::InvalidTxnState,
+            "Partition was not added to the transaction".to_owned(),
+        ),
+        // Clients of version 2 expect it.
+        error @ ErrorCode::ConcurrentTransactions if transaction.version.bumps_epoch() => {
+            return AppendOutcome::rejected(error);
+        }
+        ErrorCode::ConcurrentTransactions
+        | ErrorCode::OperationNotAttempted
+        | ErrorCode::CoordinatorLoadInProgress
+        | ErrorCode::CoordinatorNotAvailable
+        | ErrorCode::NotCoordinator => (
+            ErrorCode::NotEnoughReplicas,
+            format!(
+                "Unable to verify the partition has been added to the transaction. Underlying \
+                 error: {}",
+                error.name()
+            ),
+        ),
+        error => return AppendOutcome::rejected(error),
+    };
+    let details = AppendErrorDetails {
+        message: Some(message),
+        ..AppendErrorDetails::default()
+    };
+    AppendOutcome {
+        details: Some(Box::new(details)),
+        ..AppendOutcome::rejected(error)
+    }
+}
+
+impl ShardRequest for TxnAppendShardRequest {
+    type Response = Vec<TxnAppendFirstAttemptResult>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<TxnAppendFirstAttemptResult>>) {
+        let mut shard_request = self.partitions;
+        let mut attempts = Vec::with_capacity(shard_request.partitions.len());
+        let mut verified = Vec::new();
+        for part in std::mem::take(&mut shard_request.partitions) {
+            attempts.push(match guard_of(shard, &part, self.version) {
+                Some(guard) => TxnAppendFirstAttemptResult::Unverified(PartitionToAppend {
+                    origin: AppendOrigin::Guarded(guard),
+                    ..part
+                }),
+                None => {
+                    verified.push(part);
+                    TxnAppendFirstAttemptResult::Appending(self.number)
+                }
+            });
+        }
+        let outcomes = self.outcomes.done(shard);
+        if verified.is_empty() {
+            outcomes.put(Vec::new());
+        } else {
+            let gather = ResultCollector::new(verified.len(), |values| outcomes.put(values));
+            shard_request.partitions = verified;
+            shard_request.append(shard, &gather);
+        }
+        done.put(attempts);
+    }
+}
+
+/// Begins a verification if the partition needs one, and returns its guard.
+fn guard_of(
+    shard: &Rc<Shard>,
+    part: &PartitionToAppend,
+    version: TransactionVersion,
+) -> Option<VerificationGuard> {
+    let header = BatchHeader::parse(&part.batches).ok()?;
+    if part.origin != AppendOrigin::Client || !header.attributes.is_transactional() {
+        return None;
+    }
+    let partition = shard.partition(&part.key)?;
+    partition.leader().ok()?;
+    let batch = BatchToVerify {
+        producer: header.producer_id,
+        epoch: header.producer_epoch,
+        sequence: header.base_sequence,
+        has_own_epoch: version.bumps_epoch(),
+    };
+    let begun = partition.with_log(|log| log.begin_verification(batch, clock::now_ms()));
+    begun.ok()?
+}
+
+/// Begins the verification of a producer's transaction on the shard that owns the partition.
+/// Returns its guard, or `None` if the transaction has already written to the partition.
+pub struct BeginTxnVerificationShardRequest {
+    pub key: TopicIdPartition,
+    pub producer: ProducerIdAndEpoch,
+    pub version: TransactionVersion,
+}
+
+impl ShardRequest for BeginTxnVerificationShardRequest {
+    type Response = Result<Option<VerificationGuard>, ErrorCode>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        let partition = shard.partition(&self.key);
+        let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower);
+        done.put(partition.and_then(|partition| {
+            let batch = BatchToVerify {
+                producer: self.producer.id,
+                epoch: self.producer.epoch,
+                sequence: NO_SEQUENCE,
+                has_own_epoch: self.version.bumps_epoch(),
+            };
+            partition.leader()?;
+            partition.with_log(|log| log.begin_verification(batch, clock::now_ms()))
+        }));
+    }
+}

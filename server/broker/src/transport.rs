@@ -1,0 +1,140 @@
+//! A connection's bytes, in plain or over TLS. Clients' connections and those to other brokers use it.
+//!
+//! In plain, frames are received into their final buffer and file slices are sent with `sendfile(2)`. With TLS,
+//! `tls_handshake` comes first, and advances `handshake_state` on a computing thread (`handshake_queue`). Then
+//! `tls_stream` encrypts, decrypts and moves the bytes. `reload_stores` gives listeners new certificates.
+//!
+//! Must not know requests. One task receives and one sends. Invariant: a transport without a receive or send
+//! in progress may move to another thread.
+
+pub(crate) mod handshake_queue;
+mod handshake_state;
+pub mod reload_stores;
+pub(crate) mod tls_handshake;
+mod tls_stream;
+
+use std::cell::OnceCell;
+use std::io;
+
+use bytes::Bytes;
+use ring::net::{BytesOrFileSliceToSend, TcpStream};
+use security::tls::{TlsFailure, TlsPeerRole};
+
+use crate::request::frame::{FrameError, FrameReader};
+use crate::transport::tls_stream::TlsConnectionState;
+
+/// Why a connection cannot continue.
+#[derive(Debug, thiserror::Error)]
+pub enum TransportError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    /// The cause, as a sentence about the peer.
+    #[error("TLS failed: {0}")]
+    Tls(String),
+}
+
+impl TransportError {
+    fn of_tls(failure: TlsFailure, peer: TlsPeerRole) -> TransportError {
+        TransportError::Tls(failure.explain(peer))
+    }
+}
+
+/// A connected socket, with its TLS state after a handshake.
+pub struct PlaintextOrTlsSocket {
+    socket: TcpStream,
+    tls: OnceCell<Box<TlsConnectionState>>,
+}
+
+impl PlaintextOrTlsSocket {
+    /// A transport that is plain until a handshake (`tls_handshake`).
+    pub fn new(socket: TcpStream) -> PlaintextOrTlsSocket {
+        PlaintextOrTlsSocket {
+            socket,
+            tls: OnceCell::new(),
+        }
+    }
+
+    /// Receives once, and appends the frames that are complete to `frames`. Returns the number of received
+    /// bytes: 0 when the peer has closed its side.
+    ///
+    /// Dropping the future can lose bytes, so do that only to close the connection.
+    pub async fn receive(
+        &self,
+        reader: &mut FrameReader,
+        frames: &mut Vec<Bytes>,
+    ) -> Result<usize, TransportError> {
+        if let Some(tls) = self.tls.get() {
+            return tls.receive(&self.socket, reader, frames).await;
+        }
+        let (buffer, limit) = reader.take_buffer();
+        let (received, buffer) = self.socket.recv_at_most(buffer, limit).await;
+        let received = received?;
+        reader.put_buffer(buffer, frames)?;
+        Ok(received)
+    }
+
+    /// Sends all `pieces`, in order. After an error the transport must be closed.
+    pub async fn send_pieces(
+        &self,
+        pieces: Vec<BytesOrFileSliceToSend>,
+    ) -> Result<(), TransportError> {
+        for piece in &pieces {
+            if let BytesOrFileSliceToSend::File {
+                file,
+                position,
+                len,
+            } = piece
+            {
+                file.read_ahead(*position, u64::from(*len));
+            }
+        }
+        match self.tls.get() {
+            Some(tls) => tls.send_pieces(&self.socket, pieces).await,
+            None => Ok(self.socket.send_pieces(pieces).await?),
+        }
+    }
+
+    /// Closes both directions.
+    pub fn shutdown(&self) {
+        self.finish_sending();
+        self.socket.shutdown();
+    }
+
+    /// Closes the direction to the peer. A TLS peer is notified if that needs no wait.
+    pub fn finish_sending(&self) {
+        if let Some(tls) = self.tls.get() {
+            tls.send_last_alert(&self.socket);
+        }
+        self.socket.finish_sending();
+    }
+
+    /// Whether all that was sent has reached the peer's machine.
+    pub fn is_delivered(&self) -> bool {
+        // The end of the stream counts as a byte.
+        !self
+            .socket
+            .unacknowledged_bytes()
+            .is_ok_and(|bytes| bytes > 1)
+    }
+
+    /// Returns the transport that continues on another thread. This one can no longer use TLS.
+    pub fn hand_over(&self) -> PlaintextOrTlsSocket {
+        let tls = self.tls.get().map(|tls| Box::new(tls.hand_over()));
+        PlaintextOrTlsSocket {
+            socket: self.socket.hand_over(),
+            tls: tls.map_or_else(OnceCell::new, OnceCell::from),
+        }
+    }
+
+    /// Whether the beginning of a frame has arrived, in `reader` or in a TLS record that is incomplete.
+    pub fn has_partial_frame(&self, reader: &FrameReader) -> bool {
+        reader.partial_bytes() > 0 || self.tls.get().is_some_and(|tls| tls.has_input())
+    }
+
+    /// Whether all bytes that have arrived at the socket were received.
+    pub fn is_drained(&self) -> bool {
+        self.socket.unreceived_bytes().is_ok_and(|bytes| bytes == 0)
+    }
+}

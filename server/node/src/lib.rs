@@ -1,0 +1,19 @@
+//! What all threads of a node share (`state`), its log directories, and the counters of metrics and quotas.
+//!
+//! Must not know shards, connections or partitions' logs at work: the crate `broker` has those.
+
+#![allow(
+    missing_docs,
+    reason = "items are public only for the other crates of the server"
+)]
+
+pub mod clock;
+pub mod delegation_tokens;
+pub mod directories;
+pub mod entropy;
+pub mod metrics;
+pub mod quota;
+pub mod state;
+
+pub use state::SharedNodeState;
+pub use state::partition_key::TopicIdPartition;
