@@ -2,7 +2,7 @@
 //! A copy is filled beside the log and replaces it when it is complete.
 //!
 //! A shard moves its own partitions. `start_move` starts and cancels moves for clients, `copy_log` runs them,
-//! the partition exchanges its log for the copy, `node/move_slots` limits concurrent moves and
+//! the partition exchanges its log for the copy, `node/state/move_slots` limits concurrent moves and
 //! `SharedNodeState::move_rate` their rate.
 //!
 //! Invariants: a partition has at most one move. A task that works on a copy takes it out of its

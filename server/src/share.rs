@@ -1,6 +1,6 @@
 //! The leader's part of share groups (KIP-932): a share partition for each group that reads a partition, on that partition's shard.
 //!
-//! `handle/share` finds the member's session (`node/share_sessions`), and sends `acknowledge` and then `acquire` to the shards.
+//! `handle/share` finds the member's session (`node/state/share_sessions`), and sends `acknowledge` and then `acquire` to the shards.
 //! There a `partition` runs the group's `coordinator::share::window`, and stores its changes by `coordination/share_state`.
 
 pub(crate) mod acknowledge;

@@ -42,14 +42,16 @@ use node::state::kraft_status::KraftBrokerStatus;
 use node::state::remote_logs::RemoteLogs;
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use ring::signal::TerminationSignal;
+use status::BrokerLifecycleState;
 use zk_mode::join_cluster::{JoinClusterError, OwnZkSessionAndRegistration};
 use zk_mode::migration;
 
 use crate::maintenance::{checkpoints, cleaner, directory_presence, full_disks, verify_segments};
-use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
+use crate::monitor::NodeHealthAndMetricsSource;
+use crate::reconfigure_listeners;
 use crate::start::kraft_broker::KraftThreadHandles;
 use crate::start::load_logs::ShardAssignedLog;
-use crate::{reconfigure_listeners, stop};
+use crate::stop;
 
 pub use errors::BrokerStartOrRunError;
 pub use process_setup::prepare_process;

@@ -25,10 +25,11 @@ use node::state::metadata_mode::ZkBrokerStatus;
 use protocol::ids::{BrokerEpoch, Offset};
 use ring::DiskCallKind;
 use ring::event::{FirstFinishedFutureOutput, first_of};
+use status::BrokerLifecycleState;
 
 use crate::coordination;
 use crate::log_dir_moves::LogDirMoves;
-use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
+use crate::monitor::NodeHealthAndMetricsSource;
 use pause_appends::PauseAppendsShardRequest;
 
 /// The time allowed to complete requests in progress.

@@ -1,6 +1,6 @@
 //! Tiered storage (KIP-405): carries out the decisions of the crate `tiering` with the store of the crate `remote`.
 //!
-//! Every broker reads all of `__remote_log_metadata` (`reader`) into `node/remote_logs`. In each round a shard gives its logs
+//! Every broker reads all of `__remote_log_metadata` (`reader`) into `node/state/remote_logs`. In each round a shard gives its logs
 //! their tiered end, below which local retention may delete, and queues the partitions that it leads for `copy` and
 //! `expire`. Both first `compare` a new leader's log with the store, and record each step with `writer`. The tiered end covers only
 //! the segments of `writers` that are known to use this broker's store. `demand` sets the rate of uploads. `deleted_topics` removes what no
@@ -25,8 +25,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use broker::inter_broker::broker_connection::BrokerConnectionError;
-use broker::inter_broker::peers::{PeerError, Peers};
 use broker::partition::Partition;
+use broker::peers::{PeerError, Peers};
 use broker::shard::role_change_hooks::ReplicaRoleChangeListener;
 use broker::shard::services::PerShardService;
 use broker::shard::task_lock::ShardLocalAsyncMutex;

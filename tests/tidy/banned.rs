@@ -35,6 +35,12 @@ fn in_tests(source: &Source) -> bool {
 fn on_shards(source: &Source) -> bool {
     [
         "server/src/",
+        "server/broker/src/",
+        "server/cluster/src/",
+        "server/logging/src/",
+        "server/node/src/",
+        "server/status/src/",
+        "server/zk_mode/src/",
         "server/config/src/",
         "server/zookeeper/src/",
         "replication/src/",
@@ -103,10 +109,10 @@ fn bans() -> Vec<Ban> {
             allowed_in_tests: true,
             // Calls may block before the shards run, on the control and helper threads and in a scrape.
             except: &[
-                "server/src/directories/vanished_directories.rs",
+                "server/node/src/directories/vanished_directories.rs",
                 "server/zookeeper/src/security.rs",
                 "server/config/src/file.rs",
-                "server/src/node/memory_budget.rs",
+                "server/node/src/state/memory_budget.rs",
                 "server/src/start/pin_shards/process_cpus.rs",
                 "server/src/monitor/process_samples.rs",
             ],
@@ -119,7 +125,7 @@ fn bans() -> Vec<Ban> {
         Ban {
             allowed_in_tests: true,
             // Its caller blocks, so it is no shard.
-            except: &["server/src/listeners/advertised.rs"],
+            except: &["server/broker/src/listeners/advertised.rs"],
             ..ban(["thread::", "spawn"], UNPINNED, on_shards)
         },
         Ban {

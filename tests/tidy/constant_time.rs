@@ -27,7 +27,7 @@ const COMPARISONS: [(&str, &str, &str); 6] = [
         "hmac::verify(",
     ),
     (
-        "server/src/delegation_tokens.rs",
+        "server/node/src/delegation_tokens.rs",
         "find_by_hmac",
         "signer.verify(",
     ),

@@ -26,10 +26,13 @@ const EXCEPT: &[(&str, &str)] = &[
     // Reads server.properties at start.
     ("server/config/src/file.rs", "std::fs::read"),
     // Reads the memory limits from the kernel.
-    ("server/src/node/memory_budget.rs", "fs::read_to_string("),
+    (
+        "server/node/src/state/memory_budget.rs",
+        "fs::read_to_string(",
+    ),
     // Only looks whether a file exists, on a helper thread.
     (
-        "server/src/directories/vanished_directories.rs",
+        "server/node/src/directories/vanished_directories.rs",
         "std::fs::metadata(",
     ),
     // Reads the CPUs of the process from the kernel, before the shards start and on the main thread.
@@ -144,9 +147,19 @@ fn disk_calls_are_only_in_their_layer() {
     let mut used = Vec::new();
     for source in all(".rs") {
         let engine = source.path.starts_with("engine/src/");
-        let server = ["server/src/", "server/config/", "server/zookeeper/"]
-            .iter()
-            .any(|folder| source.path.starts_with(folder));
+        let server = [
+            "server/src/",
+            "server/broker/",
+            "server/cluster/",
+            "server/logging/",
+            "server/node/",
+            "server/status/",
+            "server/zk_mode/",
+            "server/config/",
+            "server/zookeeper/",
+        ]
+        .iter()
+        .any(|folder| source.path.starts_with(folder));
         if source.is_test() || LAYER.contains(&source.path.as_str()) {
             continue;
         }

@@ -45,14 +45,22 @@ const LAYERS: &[(&str, &[&str])] = &[
             "text", "protocol", "security", "ring", "engine", "tiering", "config",
         ],
     ),
+    ("server/logging", &["protocol", "ring", "controller"]),
     (
-        "server",
+        "server/status",
         &[
-            "remote",
+            "protocol",
+            "security",
+            "engine",
+            "replication",
+            "controller",
             "metrics",
             "config",
-            "zookeeper",
-            "text",
+        ],
+    ),
+    (
+        "server/node",
+        &[
             "protocol",
             "security",
             "ring",
@@ -60,8 +68,85 @@ const LAYERS: &[(&str, &[&str])] = &[
             "replication",
             "tiering",
             "raft",
-            "coordinator",
             "controller",
+            "metrics",
+            "config",
+            "remote",
+            "logging",
+            "status",
+        ],
+    ),
+    (
+        "server/broker",
+        &[
+            "protocol",
+            "security",
+            "ring",
+            "engine",
+            "replication",
+            "tiering",
+            "controller",
+            "coordinator",
+            "config",
+            "remote",
+            "logging",
+            "status",
+            "node",
+        ],
+    ),
+    (
+        "server/cluster",
+        &[
+            "protocol",
+            "security",
+            "ring",
+            "engine",
+            "replication",
+            "raft",
+            "controller",
+            "config",
+            "logging",
+            "node",
+            "broker",
+        ],
+    ),
+    (
+        "server/zk_mode",
+        &[
+            "protocol",
+            "ring",
+            "engine",
+            "replication",
+            "controller",
+            "config",
+            "zookeeper",
+            "logging",
+            "node",
+            "broker",
+            "cluster",
+        ],
+    ),
+    (
+        "server",
+        &[
+            "protocol",
+            "security",
+            "ring",
+            "engine",
+            "replication",
+            "tiering",
+            "raft",
+            "controller",
+            "coordinator",
+            "metrics",
+            "config",
+            "remote",
+            "logging",
+            "status",
+            "node",
+            "broker",
+            "cluster",
+            "zk_mode",
         ],
     ),
     ("protocol/client", &["text", "protocol", "security"]),
@@ -74,13 +159,16 @@ const LAYERS: &[(&str, &[&str])] = &[
             "replication",
             "controller",
             "config",
-            "server",
+            "logging",
+            "status",
             "client",
         ],
     ),
     (
         "server/web",
-        &["security", "ring", "metrics", "config", "server", "console"],
+        &[
+            "security", "ring", "metrics", "config", "logging", "status", "console",
+        ],
     ),
     ("benches/launch", &[]),
     // The load harness uses the protocol; micro-benchmarks measure single layers.
@@ -105,6 +193,8 @@ const LAYERS: &[(&str, &[&str])] = &[
             "config",
             "tiering",
             "remote",
+            "logging",
+            "status",
             "server",
             "client",
             "web",
@@ -152,51 +242,76 @@ const NESTED: &[(&str, &str)] = &[
     ("benches/engine", "benches"),
 ];
 
-/// The parts of the server. Each may use the parts before it. Those up to `node` do not depend on
-/// shards, so that a test can run a single partition.
-const SERVER_PARTS: &[&str] = &[
-    "clock",
-    "entropy",
-    "logging",
-    "metrics",
-    "delegation_tokens",
-    "directories",
-    "partition",
-    "quota",
-    "node",
-    "shard",
-    "request",
-    "transport",
-    "authorizer",
-    "shard_requests",
-    "transaction",
-    "handlers",
-    "metadata",
-    "inter_broker",
-    "kraft",
-    "zk",
-    "admin",
-    "log_dir_moves",
-    "coordination",
-    "share",
-    "maintenance",
-    "tiered",
-    "connection",
-    "handle",
-    "listeners",
-    "monitor",
-    "stop",
-    "start",
+/// The parts of the server's larger crates. Each may use the parts before it.
+const SERVER_PARTS: &[(&str, &[&str])] = &[
+    (
+        "server/node/src/",
+        &[
+            "clock",
+            "entropy",
+            "metrics",
+            "delegation_tokens",
+            "directories",
+            "quota",
+            "state",
+        ],
+    ),
+    (
+        "server/broker/src/",
+        &[
+            "partition",
+            "shard",
+            "request",
+            "transport",
+            "authorizer",
+            "shard_requests",
+            "inter_broker",
+            "peers",
+            "replica_fetcher",
+            "transaction",
+            "handlers",
+            "transactional_append",
+            "partition_walker",
+            "request_fields",
+            "produce",
+            "fetch",
+            "connection",
+            "listeners",
+        ],
+    ),
+    (
+        "server/cluster/src/",
+        &["metadata", "inter_broker", "kraft"],
+    ),
+    (
+        "server/src/",
+        &[
+            "admin",
+            "log_dir_moves",
+            "coordination",
+            "share",
+            "maintenance",
+            "tiered",
+            "handle",
+            "reconfigure_listeners",
+            "monitor",
+            "stop",
+            "start",
+        ],
+    ),
 ];
 
 #[test]
 fn parts_of_the_server_use_only_lower_layers() {
-    let place = |part: &str| SERVER_PARTS.iter().position(|known| *known == part);
     let mut faults = Vec::new();
     for source in all(".rs") {
-        let Some(path) = source.path.strip_prefix("server/src/") else {
+        let mut crates = SERVER_PARTS.iter();
+        let Some((path, parts)) =
+            crates.find_map(|(folder, parts)| Some((source.path.strip_prefix(folder)?, parts)))
+        else {
             continue;
         };
+        let place = |part: &str| parts.iter().position(|known| *known == part);
         let part = path.split(['/', '.']).next().unwrap_or_default();
         if part == "lib" {
             continue;

@@ -37,6 +37,7 @@ use protocol::messages::create_topics::CreatableTopic;
 use rustix::fs::{MemfdFlags, memfd_create};
 use server::BootstrapScramCredentials;
 use server::monitor::NodeHealthAndMetricsSource;
+use status::NodeStatus;
 use text::jvm_options::JAAS_FILE;
 
 use crate::tool_error::{ToolResult, run_tool};
@@ -145,16 +146,16 @@ fn try_run(options: &ContainerEntryPointOptions) -> Result<ExitCode, String> {
 /// Logs two of Kafka's lines once the node is ready. Each module of Testcontainers waits for one of them, so
 /// the topics are created first, unless they need more brokers.
 fn announce_readiness(
-    monitor: Arc<NodeHealthAndMetricsSource>,
+    monitor: Arc<dyn NodeStatus>,
     topics: Vec<CreatableTopic<'static>>,
 ) -> io::Result<()> {
     let announce = move || {
-        while !monitor.wait_until(Duration::from_secs(3600), |it| it.readiness().is_ok()) {}
-        internal_topics::warn_of_missing_brokers(&monitor);
-        let waiting = create_topics::create(&monitor, topics);
+        while !monitor.wait_until(Duration::from_secs(3600), &|| monitor.readiness().is_ok()) {}
+        internal_topics::warn_of_missing_brokers(&*monitor);
+        let waiting = create_topics::create(&*monitor, topics);
         tracing::info!(target: LOGGER, "Transitioning from RECOVERY to RUNNING");
         tracing::info!(target: LOGGER, "Kafka Server started");
-        create_topics::retry(&monitor, waiting);
+        create_topics::retry(&*monitor, waiting);
     };
     let thread = thread::Builder::new().name("announce-ready".to_owned());
     thread.spawn(announce).map(drop)

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use config::LogLineFormat;
 use logging::text::one_line;
-use logging::{levels, output, repeated};
+use logging::{levels, module_names, output, repeated};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::{FormatEvent, FormatFields, Writer};
@@ -49,7 +49,7 @@ where
         let Some(more) = more else {
             return Ok(());
         };
-        let target = target.replace("::", ".");
+        let target = module_names::name_of(target).replace("::", ".");
         if IS_JSON.load(Ordering::Relaxed) {
             let line = json::line(event, &target, &more);
             output::write(line.len(), || line);

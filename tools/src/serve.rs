@@ -1,5 +1,6 @@
 //! `chiplog serve`: runs a node until SIGTERM or Ctrl-C.
 
+use std::error::Error;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use config::ServerConfig;
 use security::jvm::Jvm;
 use server::BootstrapScramCredentials;
 use server::monitor::NodeHealthAndMetricsSource;
+use status::NodeStatus;
 
 use crate::log_lines;
 use client::note;
@@ -100,7 +102,7 @@ pub fn run_node(
         note!("chiplog: {error}");
         return ExitCode::from(2);
     }
-    let ended = web::serve_node(config, credentials, monitor)
+    let ended = serve(config, credentials, monitor)
         .inspect_err(|error| tracing::error!("the node ended: {error}"));
     logging::output::flush();
     match ended {
@@ -110,4 +112,17 @@ pub fn run_node(
             ExitCode::FAILURE
         }
     }
+}
+
+/// Runs a node with its HTTP port until SIGTERM, SIGINT or SIGHUP.
+fn serve(
+    config: ServerConfig,
+    credentials: &BootstrapScramCredentials,
+    monitor: &Arc<NodeHealthAndMetricsSource>,
+) -> Result<(), Box<dyn Error>> {
+    server::prepare_process()?;
+    let status: Arc<dyn NodeStatus> = monitor.clone();
+    web::serve_node(config, &status, |config| {
+        Ok(server::serve(config, credentials, monitor)?)
+    })
 }

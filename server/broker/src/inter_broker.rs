@@ -3,4 +3,3 @@
 pub mod backoff;
 pub mod broker_connection;
 pub mod endpoint;
-pub mod peers;

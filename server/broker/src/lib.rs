@@ -23,6 +23,7 @@ pub mod inter_broker;
 pub mod listeners;
 pub mod partition;
 pub mod partition_walker;
+pub mod peers;
 pub mod produce;
 pub mod replica_fetcher;
 pub mod request;

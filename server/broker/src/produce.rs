@@ -6,7 +6,7 @@
 //! 2. `shard_requests/append_records` rejects a partition that this node does not lead with `min.insync.replicas` in sync.
 //! 3. `partition/append_as_leader` checks the batches and queues them in the log.
 //! 4. `partition/write_appends` writes the queue at the end of the shard's turn, and wakes the followers' fetches.
-//! 5. The followers append the records and fetch again (`inter_broker/replica_fetcher` lists those steps).
+//! 5. The followers append the records and fetch again (`replica_fetcher` lists those steps).
 //! 6. With the last of these fetches `partition/advance_high_watermark` advances the high watermark.
 //! 7. `partition/pending_appends` gets the result from `Leader::outcome`. The response follows the last partition's.
 

@@ -3,7 +3,7 @@
 //!
 //! The steps of a follower's fetch, in `fetch_loop`:
 //! 1. Follower: `fetch_request` names the partitions whose log end has changed.
-//! 2. Leader: `handle/records/fetch/follower_session` finds the session, and `shard_requests/follower_fetch_sessions` its
+//! 2. Leader: `fetch/follower_session` finds the session, and `shard_requests/follower_fetch_sessions` its
 //!    changed partitions.
 //! 3. Leader: `fetch_partition` in `shard_requests/fetch_records` checks the epoch, compares the logs and plans the read.
 //!    Its step `commit_replicated` advances the high watermark to what the followers have.

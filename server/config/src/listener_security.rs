@@ -1,7 +1,7 @@
 //! The TLS and SASL settings of each listener. A key with the prefix `listener.name.<listener>.` takes precedence
 //! over the key without it.
 //!
-//! No store is read here, since this runs for every change of the dynamic settings: `node/listener_security`
+//! No store is read here, since this runs for every change of the dynamic settings: `node/state/listener_security`
 //! loads them.
 
 use std::collections::BTreeMap;

@@ -18,7 +18,7 @@ use config::http::{WebConsoleRecordReadPolicy, WebConsoleSettings};
 use http::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use server::monitor::WebConsoleKafkaListener;
+use status::WebConsoleKafkaListener;
 
 use crate::cluster::WebConsoleClusterAccessContext;
 use crate::error::{WebConsoleApiError, WebConsoleApiErrorKind, WebConsoleApiResult};

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use client::{ClientResult, ToolClientError, ToolClientRequest};
 use security::tls::TlsClientContext;
-use server::monitor::WebConsoleKafkaListener;
+use status::WebConsoleKafkaListener;
 
 pub use connections::{WebConsoleSessionKafkaClient, WebConsoleTlsContextCache};
 

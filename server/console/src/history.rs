@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::{Instant, SystemTime};
 
 use serde_json::{Map, Value, json};
-use server::monitor::{NodeHealthAndMetricsSource, NodeTrafficTotals, TopicTrafficTotals};
+use status::{NodeStatus, NodeTrafficTotals, TopicTrafficTotals};
 
 use crate::TICK_INTERVAL;
 
@@ -52,7 +52,7 @@ struct WebConsoleTrafficPlotPoints {
 
 impl WebConsoleTrafficHistory {
     /// Adds a point. If a shard does not respond, the next point covers this interval too.
-    pub fn sample(&self, monitor: &NodeHealthAndMetricsSource) {
+    pub fn sample(&self, monitor: &dyn NodeStatus) {
         if let Some(totals) = monitor.traffic_totals() {
             self.lock().add(Instant::now(), now_ms(), totals);
         }

@@ -30,7 +30,7 @@ use std::time::{Duration, Instant};
 use config::ServerConfig;
 use logging::rate_limit::LineLimit;
 use logging::text::Quoted;
-use server::monitor::NodeHealthAndMetricsSource;
+use status::NodeStatus;
 
 use cluster::{WebConsoleSessionKafkaClient, WebConsoleTlsContextCache};
 use error::{WebConsoleApiError, WebConsoleApiErrorKind, WebConsoleApiResult};
@@ -63,7 +63,7 @@ pub struct WebConsoleConnectionAddresses {
 
 /// The console of one node. Any number of threads may call it.
 pub struct WebConsole {
-    monitor: Arc<NodeHealthAndMetricsSource>,
+    monitor: Arc<dyn NodeStatus>,
     /// Serves all browsers if the console's listener has no logins.
     anonymous: Arc<WebConsoleSessionKafkaClient>,
     sessions: WebConsoleLoginSessionTable,
@@ -75,7 +75,7 @@ pub struct WebConsole {
 
 impl WebConsole {
     /// Starts no thread and opens no connection.
-    pub fn new(monitor: Arc<NodeHealthAndMetricsSource>) -> WebConsole {
+    pub fn new(monitor: Arc<dyn NodeStatus>) -> WebConsole {
         WebConsole {
             monitor,
             anonymous: Arc::new(WebConsoleSessionKafkaClient::new(None)),
@@ -111,7 +111,7 @@ impl WebConsole {
             client.release_expired(now);
         }
         self.anonymous.release_expired(now);
-        self.history.sample(&self.monitor);
+        self.history.sample(&*self.monitor);
     }
 
     fn respond(
@@ -124,7 +124,7 @@ impl WebConsole {
             let text = "The console is turned off by chiplog.console.enable=false.";
             return Err(WebConsoleApiErrorKind::NotFound.because(text));
         };
-        let is_known = |host: &str| is_known_host(&self.monitor, host);
+        let is_known = |host: &str| is_known_host(&*self.monitor, host);
         let origin = WebConsoleBrowserAddress::check(request, peer, is_known)?;
         match request.uri().path().strip_prefix("/api/") {
             None => assets::respond(request),
@@ -146,7 +146,7 @@ pub fn reads_records(path: &str) -> bool {
 pub fn check_host_of_browser<B>(
     request: &http::Request<B>,
     peer: &WebConsoleConnectionAddresses,
-    monitor: &NodeHealthAndMetricsSource,
+    monitor: &dyn NodeStatus,
 ) -> Result<(), String> {
     let is_known = |host: &str| is_known_host(monitor, host);
     request_origin::check_host_of_browser(request.headers(), is_known).map_err(|error| {
@@ -155,7 +155,7 @@ pub fn check_host_of_browser<B>(
     })
 }
 
-fn is_known_host(monitor: &NodeHealthAndMetricsSource, host: &str) -> bool {
+fn is_known_host(monitor: &dyn NodeStatus, host: &str) -> bool {
     let config = monitor.config();
     let mut configured = config.http.console.iter().flat_map(|it| &it.hosts);
     configured.any(|it| it == host) || monitor.is_own_host_name(host)

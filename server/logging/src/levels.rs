@@ -11,6 +11,8 @@ use controller::ApiError;
 use controller::alter_configs::AlterConfigOp;
 use protocol::error::ErrorCode;
 
+use crate::module_names;
+
 /// The logger of everything without its own level.
 const ROOT: &str = "root";
 /// The logger of the authorizer's decisions, with Kafka's name.
@@ -26,7 +28,7 @@ const LOGGERS: [&str; 8] = [
     "ring",
     "server",
 ];
-/// The modules of the server that belong to another logger. Each is the beginning of a module's path.
+/// The modules of the server that belong to another logger. Each is the beginning of a name in `module_names`.
 const MODULES: &[(&str, &str)] = &[
     ("controller", "server::zk::controller"),
     ("controller", "server::metadata"),
@@ -79,7 +81,7 @@ pub fn with_modules(directives: &str) -> String {
     let of_modules = MODULES.iter().filter_map(|(logger, module)| {
         Some(format!("{module}={},", level_in(directives, logger)?))
     });
-    of_modules.collect::<String>() + directives
+    module_names::with_paths(&(of_modules.collect::<String>() + directives))
 }
 
 /// The level that directives give to one logger.
@@ -199,10 +201,14 @@ mod tests {
 
     #[test]
     fn the_modules_of_loggers_exist() {
+        let server = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         for (_, module) in MODULES {
-            let file = module.replacen("server", "src", 1).replace("::", "/") + ".rs";
-            let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
-            assert!(path.exists(), "{module}");
+            let mut paths = module_names::paths_of(module).chain([(*module).to_owned()]);
+            let file = |path: String| {
+                let file = path.replacen("::", "/src/", 1).replace("::", "/") + ".rs";
+                server.join(file.trim_start_matches("server/"))
+            };
+            assert!(paths.any(|path| file(path).exists()), "{module}");
         }
     }
 
@@ -211,7 +217,9 @@ mod tests {
         assert_eq!(with_modules("warn,engine=debug"), "warn,engine=debug");
         assert_eq!(
             with_modules("info,protocol=warn,protocol=debug"),
-            "server::connection=debug,server::request=debug,info,protocol=warn,protocol=debug"
+            module_names::with_paths(
+                "server::connection=debug,server::request=debug,info,protocol=warn,protocol=debug"
+            )
         );
         let shown = levels(
             "info,ring=warn",

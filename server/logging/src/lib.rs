@@ -2,6 +2,7 @@
 
 pub mod feature_off;
 pub mod levels;
+pub mod module_names;
 pub mod output;
 pub mod rate_limit;
 pub mod repeated;

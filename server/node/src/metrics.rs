@@ -31,7 +31,7 @@ use self::requests::ShardRequestCounters;
 pub use self::samples::add_samples;
 pub use self::snapshot::ShardCountersSnapshot;
 use self::topics::ShardTopicCounters;
-pub use self::traffic_totals::{NodeTrafficTotals, TopicTrafficTotals};
+pub use self::traffic_totals::traffic_totals;
 use self::windows::{SlidingMetricWindow, WindowedDurationHistogram};
 
 /// How often the windows are checked. Their steps are multiples of it.

@@ -2,7 +2,6 @@
 //! limits.
 
 pub mod connection_limits;
-pub mod console_tickets;
 pub mod event_counters;
 pub mod integer_hash_map;
 mod internal_topics;
@@ -93,7 +92,7 @@ pub struct SharedNodeState {
     pub follower_throttle: Mutex<ReplicationThrottle>,
     pub connection_limits: Arc<ConnectionLimiter>,
     pub moved_producers: MovedProducerCountsByShard,
-    pub console_tickets: console_tickets::ConsoleTickets,
+    pub console_tickets: status::console_tickets::ConsoleTickets,
     pub share_sessions: share_sessions::ShareSessions,
     /// Set at the start of a broker with tiered storage.
     pub remote: Option<remote_logs::RemoteLogs>,

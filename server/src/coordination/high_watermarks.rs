@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use broker::inter_broker::broker_connection::error_of;
-use broker::inter_broker::peers::Peers;
+use broker::peers::Peers;
 use broker::shard::Shard;
 use broker::shard_requests::fetch_records::FetchIsolation;
 use broker::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};

@@ -9,7 +9,7 @@ use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::rc::Rc;
 
 use broker::inter_broker::broker_connection::error_of;
-use broker::inter_broker::peers::{PeerError, Peers};
+use broker::peers::{PeerError, Peers};
 use broker::shard::Shard;
 use broker::transaction::{ProduceTransaction, Verification};
 use config::request_versions::ADD_PARTITIONS_TO_TXN;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use broker::inter_broker::peers::Peers;
+use broker::peers::Peers;
 use broker::shard::Shard;
 use config::request_versions::WRITE_TXN_MARKERS;
 use coordinator::transaction::{TxnMarkersToWrite, TxnTopicPartition};

@@ -13,32 +13,12 @@ use protocol::ids::BrokerId;
 use replication::restart_checks::{
     BrokerInSyncReport, BrokerSafeToStopReport, PartitionStateForRestartCheck,
 };
+use status::{NodeMetadataNotCurrentError, NodeNotReadyReason, NodeStatus};
 
-use super::{NodeHealthAndMetricsSource, NodeNotReadyReason};
-
-/// Why the node's metadata does not show whether it is in sync, or safe to stop.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NodeMetadataNotCurrentError {
-    /// It is starting or stopping.
-    #[error(transparent)]
-    NotReady(#[from] NodeNotReadyReason),
-    /// It may have missed changes. If ZooKeeper is down, no other broker could take over its partitions.
-    #[error("the node has no connection to ZooKeeper")]
-    NoZooKeeper,
-    /// The same under KRaft controllers.
-    #[error("the node has no connection to the active KRaft controller")]
-    NoKraftQuorum,
-    /// The controller has not yet learnt of its new session, or has fenced it.
-    #[error("the controller does not count the node as a live broker")]
-    NotAlive,
-    /// The state of the other voters is not known.
-    #[error("the leader of the metadata quorum does not describe it: {0}")]
-    UnknownVoters(String),
-}
+use super::NodeHealthAndMetricsSource;
 
 impl NodeHealthAndMetricsSource {
-    /// Whether the replicas of this node are in sync, except those that a reassignment is adding. Blocks.
-    pub fn in_sync_report(&self) -> Result<BrokerInSyncReport, NodeMetadataNotCurrentError> {
+    pub(super) fn in_sync_report(&self) -> Result<BrokerInSyncReport, NodeMetadataNotCurrentError> {
         let (node, image) = self.current_metadata()?;
         let mut report = BrokerInSyncReport::default();
         for topic in image.topics() {
@@ -59,8 +39,7 @@ impl NodeHealthAndMetricsSource {
         Ok(report)
     }
 
-    /// What stopping this node now would do to its partitions and to the quorum. Blocks.
-    pub fn safe_to_stop_report(
+    pub(super) fn safe_to_stop_report(
         &self,
     ) -> Result<BrokerSafeToStopReport, NodeMetadataNotCurrentError> {
         let (node, image) = self.current_metadata()?;

@@ -15,23 +15,19 @@ use node::metrics::turn_budget::ShardTaskYieldBudget;
 use node::metrics::{self as shard_counters, ShardCountersSnapshot};
 use node::state::metadata_mode::MetadataMode;
 use ring::KernelIoInterfaceKind;
+use status::{NodeStatus, ShardUnresponsiveError};
 
 use super::cluster_samples::{self, ClusterHealthCounts};
 use super::consumer_lag::ConsumedTopicHighWatermarks;
 use super::hosted_replicas::HostedReplicasForMetrics;
 use super::shard_snapshot::ShardStateMetricsSnapshot;
 use super::{
-    NodeHealthAndMetricsSource, ShardUnresponsiveError, coordinator_samples, disk_space,
-    kafka_exporter_samples, kraft_samples, leader_offsets, process_samples, replica_samples,
+    NodeHealthAndMetricsSource, coordinator_samples, disk_space, kafka_exporter_samples,
+    kraft_samples, leader_offsets, process_samples, replica_samples,
 };
 
 impl NodeHealthAndMetricsSource {
-    /// Collects all series. While the shards do not run there are only those of the process and of its state.
-    /// It changes no value, so several Prometheus servers see the same. Blocks.
-    ///
-    /// # Errors
-    /// If a shard does not respond within 5 s.
-    pub fn scrape(&self) -> Result<MetricSamplesOfScrape, ShardUnresponsiveError> {
+    pub(super) fn scrape(&self) -> Result<MetricSamplesOfScrape, ShardUnresponsiveError> {
         static OMISSIONS: LineLimit = LineLimit::few();
         let (began, mut samples) = (Instant::now(), MetricSamplesOfScrape::new());
         if let Some(node) = self.node() {
@@ -60,13 +56,12 @@ impl NodeHealthAndMetricsSource {
         Ok(samples)
     }
 
-    /// The counters that the console plots; `None` unless all shards run and respond. Blocks.
-    pub fn traffic_totals(&self) -> Option<super::NodeTrafficTotals> {
+    pub(super) fn traffic_totals(&self) -> Option<status::NodeTrafficTotals> {
         let task_of = |_| {
             async |_: Rc<Shard>| ShardCountersSnapshot::take(&mut ShardTaskYieldBudget::new()).await
         };
         let shards = self.run_on_shards(task_of).ok()?;
-        (!shards.is_empty()).then(|| super::NodeTrafficTotals::of(&shards))
+        (!shards.is_empty()).then(|| shard_counters::traffic_totals(&shards))
     }
 
     /// Starts a shard's timers, if metrics are enabled.

@@ -6,30 +6,12 @@ use std::time::{Duration, Instant};
 
 use broker::shard::Shard;
 use logging::rate_limit::LineLimit;
+use status::{BrokerLifecycleState, NodeStatus, ShardUnresponsiveError};
 
-use super::{BrokerLifecycleState, NodeHealthAndMetricsSource};
+use super::NodeHealthAndMetricsSource;
 
 /// The time for all shards to respond. Prometheus gives a scrape 10 s by default.
 const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
-
-/// Why a shard has not provided its part of the metrics.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ShardUnresponsiveError {
-    /// It has not responded in time.
-    #[error("shard {shard} has not responded within {within:?}: it is stalled or overloaded")]
-    Timeout {
-        /// The number of the first shard without a response.
-        shard: usize,
-        /// The time allowed.
-        within: Duration,
-    },
-    /// It does not take messages.
-    #[error("the mailbox of shard {shard} is full: it is stalled or overloaded")]
-    MailboxFull {
-        /// The number of the shard.
-        shard: usize,
-    },
-}
 
 impl NodeHealthAndMetricsSource {
     /// Calls `task_of` with the number of each shard, and runs the task that it returns there. Returns the results

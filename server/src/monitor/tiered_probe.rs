@@ -1,18 +1,15 @@
 //! The text of the probe `/tiering`: the partitions with segments that are not copied, by reason, and their errors.
 
 use logging::text::one_line;
+use status::{CopyWait, NodeStatus, TieredPartition};
 
-use super::{CopyWait, NodeHealthAndMetricsSource, TieredPartition};
+use super::NodeHealthAndMetricsSource;
 
 /// The partitions that are named for each reason.
 const NAMES_MAX: usize = 100;
 
 impl NodeHealthAndMetricsSource {
-    /// Reports on the tiered partitions that this node leads. Blocks.
-    ///
-    /// # Errors
-    /// The report, if a partition has an error, or if its remote segments are not known.
-    pub fn tiering_report(&self) -> Result<String, String> {
+    pub(super) fn tiering_report(&self) -> Result<String, String> {
         self.readiness()
             .map_err(|it| format!("not tiering: {it}"))?;
         if self.config.tiering.is_none() {

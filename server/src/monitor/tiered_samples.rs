@@ -10,9 +10,10 @@ use metrics::{MetricLabelValue, MetricSamplesOfScrape, MetricSeries};
 use node::SharedNodeState;
 use node::state::remote_counters::{Count, Counts};
 use node::state::remote_logs::RemoteLogs;
+use status::{CopyWait, ShardUnresponsiveError, TieredPartition};
 
+use super::NodeHealthAndMetricsSource;
 use super::hosted_replicas::HostedReplicasForMetrics;
-use super::{CopyWait, NodeHealthAndMetricsSource, ShardUnresponsiveError, TieredPartition};
 
 impl NodeHealthAndMetricsSource {
     /// Adds nothing if tiered storage is off. Blocks.

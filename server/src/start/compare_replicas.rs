@@ -1,7 +1,7 @@
 //! Keeps a KRaft broker from leading with logs that lack committed records, such as those of a backup. The controller
 //! elects the last in-sync replica whatever its log has, and the followers would delete the rest.
 //!
-//! 1. The start notes the log ends of the last in-sync replicas in `node/replica_comparisons`. One that ends before its own
+//! 1. The start notes the log ends of the last in-sync replicas in `node/state/replica_comparisons`. One that ends before its own
 //!    checkpoint of the high watermark was replaced, unless the power has failed, and needs no comparison.
 //! 2. Before the broker is unfenced, it asks the other replicas that are running (`inter_broker/query_replica_logs`).
 //! 3. The others are asked once they are unfenced. The partition leads meanwhile, but they must not truncate their logs.

@@ -34,11 +34,12 @@ use node::state::metadata_mode::MetadataMode;
 use protocol::ids::{BrokerEpoch, Uuid};
 use raft::RaftListener;
 use ring::event::{FirstFinishedFutureOutput, first_of};
+use status::BrokerLifecycleState;
 
 use super::kraft_broker::{KraftThreadHandles, close_directories, new_status};
 use super::{BrokerStartOrRunError, shard_service_list, shard_threads};
 use crate::maintenance::{directory_presence, full_disks, token_expiry};
-use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
+use crate::monitor::NodeHealthAndMetricsSource;
 
 /// What the thread `controller` begins with.
 struct KraftControllerThreadArgs {

@@ -16,9 +16,10 @@ use node::directories::{LogDirectories, LogDirectoriesError};
 use node::state::shard_placement::ReplicasToPlaceOnShards;
 use node::{SharedNodeState, TopicIdPartition};
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, Uuid};
+use status::BrokerLifecycleState;
 
 use super::lost_logs::ReplicasWithMissingLogs;
-use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
+use crate::monitor::NodeHealthAndMetricsSource;
 
 /// The number of topics that a line of the log names.
 const NAMED_MAX: usize = 10;

@@ -1,5 +1,5 @@
 //! Reconciles the logs of a broker with its cluster after it has run as a standalone node. Records that it
-//! wrote meanwhile stay where the cluster has no newer ones (`zk/standalone_records`), and are moved to
+//! wrote meanwhile stay where the cluster has no newer ones (`zk_mode/standalone_records`), and are moved to
 //! `-stray` directories elsewhere. None is deleted.
 //!
 //! A start that fails on the way repeats all of it, since the metadata log is renamed last.

@@ -1,5 +1,5 @@
 //! Reads the logs of a stopped broker as a start does, and reports them to a ZooKeeper that is being recovered
-//! (`zk/offline_recovery`).
+//! (`zk_mode/offline_recovery`).
 
 use std::collections::HashMap;
 

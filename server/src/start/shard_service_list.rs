@@ -8,7 +8,7 @@ use broker::connection::registry::ConnectionRegistry;
 use broker::fetch::follower_session::FollowerSessions;
 use broker::fetch::session::{FetchSessionCache, SessionIds};
 use broker::handlers::Handlers;
-use broker::inter_broker::peers::Peers;
+use broker::peers::Peers;
 use broker::replica_fetcher::ReplicaFetcherManager;
 use broker::shard::services::PerShardServiceRegistry;
 use broker::shard::{METADATA_SHARD, ShardId};

@@ -1,11 +1,11 @@
 //! Prepares a broker in ZooKeeper mode. As in Kafka the logs are loaded and the listeners bound
 //! before the broker is registered: from then on the controller connects to it.
 //!
-//! 1. `zk/join_cluster` connects, and `directories/open_zk` reads the ids in the directories. Nothing is written,
+//! 1. `zk_mode/join_cluster` connects, and `directories/open_zk` reads the ids in the directories. Nothing is written,
 //!    to ZooKeeper or to the directories, before they are known to belong together.
 //! 2. The cluster's znodes are created if they are missing. The metadata is read, and checked by `unsupported`.
 //! 3. The directories are opened, and the listeners are bound: ZooKeeper may have others than the file.
-//! 4. `zk/lost_topic_ids` restores the ids of topics from the logs, and `load_logs` loads them.
+//! 4. `zk_mode/lost_topic_ids` restores the ids of topics from the logs, and `load_logs` loads them.
 //! 5. If the broker ran alone meanwhile, `reconcile_standalone_logs` handles what it wrote.
 //! 6. `log_loss_check` finds the logs that may have lost records, and the broker registers with that result.
 //!    During a migration to KRaft, `zk_migration` registers it with the quorum too.

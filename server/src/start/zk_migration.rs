@@ -1,4 +1,4 @@
-//! Starts the thread `kraft` of a broker in ZooKeeper mode that takes part in a migration (`zk/migration`).
+//! Starts the thread `kraft` of a broker in ZooKeeper mode that takes part in a migration (`zk_mode/migration`).
 //!
 //! The start does not wait for the quorum, which may not exist yet, or no longer.
 

@@ -10,7 +10,7 @@ use http::{HeaderValue, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use logging::rate_limit::LineLimit;
-use server::monitor::NodeHealthAndMetricsSource;
+use status::NodeStatus;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::MissedTickBehavior;
 
@@ -52,7 +52,7 @@ enum WebConsoleRequestRejectReason {
 }
 
 impl WebConsoleRequestDispatcher {
-    pub fn new(monitor: Arc<NodeHealthAndMetricsSource>) -> WebConsoleRequestDispatcher {
+    pub fn new(monitor: Arc<dyn NodeStatus>) -> WebConsoleRequestDispatcher {
         WebConsoleRequestDispatcher {
             console: Arc::new(WebConsole::new(monitor)),
             queue: HttpBlockingWorkLimiter::new(

@@ -6,7 +6,7 @@
 //! What blocks or computes runs on other threads, each kind of work in a `blocking_limiter` of its own.
 //! `connection_table` limits the number, time and memory of connections.
 //!
-//! Must not know shards: the node is reached through [`NodeHealthAndMetricsSource`].
+//! Must not know shards: the node is reached through [`NodeStatus`].
 
 mod blocking_limiter;
 mod connection;
@@ -21,41 +21,26 @@ mod scrape;
 mod systemd;
 mod tls_stores;
 
+use std::fmt::Display;
 use std::sync::Arc;
 
 use config::ServerConfig;
-use server::monitor::NodeHealthAndMetricsSource;
-use server::{BootstrapScramCredentials, BrokerStartOrRunError};
+use status::NodeStatus;
 
 pub use port::HttpPortOpenError;
 
 use systemd::SystemdNotifier;
 
-/// Why a node could not start, or ended early.
-#[derive(Debug, thiserror::Error)]
-pub enum BrokerOrHttpPortError {
-    /// An error of the broker.
-    #[error(transparent)]
-    Broker(#[from] BrokerStartOrRunError),
-    /// The HTTP port cannot be opened.
-    #[error(transparent)]
-    HttpPort(#[from] HttpPortOpenError),
-}
-
-/// Runs a node until SIGTERM, SIGINT or SIGHUP. The port is open before the logs are loaded, and until the
-/// process ends, so that probes respond during a recovery and a shutdown.
-pub fn serve_node(
+/// Runs a node by calling `serve`. The port is open before that, and until the process ends, so that probes respond
+/// during a recovery and a shutdown.
+pub fn serve_node<E: From<HttpPortOpenError> + Display>(
     config: ServerConfig,
-    credentials: &BootstrapScramCredentials,
-    monitor: &Arc<NodeHealthAndMetricsSource>,
-) -> Result<(), BrokerOrHttpPortError> {
-    server::prepare_process()?;
+    monitor: &Arc<dyn NodeStatus>,
+    serve: impl FnOnce(ServerConfig) -> Result<(), E>,
+) -> Result<(), E> {
     let systemd = SystemdNotifier::start(monitor, config.http.liveness_timeout);
-    let serve = || {
-        port::open(&config, monitor)?;
-        Ok(server::serve(config, credentials, monitor)?)
-    };
-    let result: Result<(), BrokerOrHttpPortError> = serve();
+    let opened = port::open(&config, monitor).map_err(E::from);
+    let result = opened.and_then(|()| serve(config));
     if let Some(systemd) = systemd {
         systemd.finish(result.as_ref().err().map(ToString::to_string));
     }

@@ -10,7 +10,7 @@ use config::ServerConfig;
 use config::http::{HTTP_LISTENER_KEY, HttpListenerSettings};
 use logging::rate_limit::LineLimit;
 use security::tls::TlsConfigError;
-use server::monitor::NodeHealthAndMetricsSource;
+use status::NodeStatus;
 use tokio::net::{TcpListener, TcpSocket};
 
 use crate::connection::HttpRouterAndTlsStores;
@@ -74,10 +74,7 @@ fn advice(error: &io::Error) -> &'static str {
 }
 
 /// Opens the port if the node has one. It is served until the process ends.
-pub fn open(
-    config: &ServerConfig,
-    monitor: &Arc<NodeHealthAndMetricsSource>,
-) -> Result<(), HttpPortOpenError> {
+pub fn open(config: &ServerConfig, monitor: &Arc<dyn NodeStatus>) -> Result<(), HttpPortOpenError> {
     let Some(settings) = &config.http.listener else {
         return Ok(());
     };

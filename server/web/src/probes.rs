@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use logging::rate_limit::LineLimit;
-use server::monitor::NodeHealthAndMetricsSource;
+use status::NodeStatus;
 
 use crate::blocking_limiter::{HttpBlockingWorkLimiter, HttpRequestsSharingResult};
 use crate::response;
@@ -29,7 +29,7 @@ pub enum HealthProbeKind {
 
 /// Serves the probes.
 pub struct HealthProbeEndpoints {
-    monitor: Arc<NodeHealthAndMetricsSource>,
+    monitor: Arc<dyn NodeStatus>,
     liveness_timeout: Duration,
     in_sync: PartitionWalkingHealthProbe,
     safe_to_stop: PartitionWalkingHealthProbe,
@@ -38,23 +38,20 @@ pub struct HealthProbeEndpoints {
 
 /// A probe that reads the metadata of all partitions, which takes too long for the thread of the port.
 struct PartitionWalkingHealthProbe {
-    check: fn(&NodeHealthAndMetricsSource) -> HealthProbeResult,
+    check: fn(&dyn NodeStatus) -> HealthProbeResult,
     queue: HttpBlockingWorkLimiter,
     waiting: HttpRequestsSharingResult<HealthProbeResult>,
 }
 
 impl HealthProbeEndpoints {
-    pub fn new(
-        monitor: Arc<NodeHealthAndMetricsSource>,
-        liveness_timeout: Duration,
-    ) -> HealthProbeEndpoints {
+    pub fn new(monitor: Arc<dyn NodeStatus>, liveness_timeout: Duration) -> HealthProbeEndpoints {
         HealthProbeEndpoints {
             monitor,
             liveness_timeout,
             in_sync: PartitionWalkingHealthProbe::new(in_sync, REQUESTS_MAX),
             safe_to_stop: PartitionWalkingHealthProbe::new(safe_to_stop, REQUESTS_MAX),
             tiering: PartitionWalkingHealthProbe::new(
-                NodeHealthAndMetricsSource::tiering_report,
+                |monitor| monitor.tiering_report(),
                 TIERING_REQUESTS_MAX,
             ),
         }
@@ -62,8 +59,8 @@ impl HealthProbeEndpoints {
 
     pub async fn respond(&self, probe: HealthProbeKind) -> Response<Bytes> {
         let result = match probe {
-            HealthProbeKind::Live => liveness(&self.monitor, self.liveness_timeout),
-            HealthProbeKind::Ready => readiness(&self.monitor),
+            HealthProbeKind::Live => liveness(&*self.monitor, self.liveness_timeout),
+            HealthProbeKind::Ready => readiness(&*self.monitor),
             HealthProbeKind::InSync => self.in_sync.run(&self.monitor).await,
             HealthProbeKind::SafeToStop => self.safe_to_stop.run(&self.monitor).await,
             HealthProbeKind::Tiering => self.tiering.run(&self.monitor).await,
@@ -77,7 +74,7 @@ impl HealthProbeEndpoints {
 
 impl PartitionWalkingHealthProbe {
     fn new(
-        check: fn(&NodeHealthAndMetricsSource) -> HealthProbeResult,
+        check: fn(&dyn NodeStatus) -> HealthProbeResult,
         requests_max: usize,
     ) -> PartitionWalkingHealthProbe {
         PartitionWalkingHealthProbe {
@@ -87,17 +84,17 @@ impl PartitionWalkingHealthProbe {
         }
     }
 
-    async fn run(&self, monitor: &Arc<NodeHealthAndMetricsSource>) -> HealthProbeResult {
+    async fn run(&self, monitor: &Arc<dyn NodeStatus>) -> HealthProbeResult {
         let (check, monitor) = (self.check, monitor.clone());
         let result = self
             .queue
-            .run_shared(&self.waiting, move || check(&monitor));
+            .run_shared(&self.waiting, move || check(&*monitor));
         result.await.unwrap_or_else(|busy| Err(busy.to_string()))
     }
 }
 
 /// Whether every shard has completed a turn within `timeout`. systemd's watchdog has the same test.
-pub fn liveness(monitor: &NodeHealthAndMetricsSource, timeout: Duration) -> HealthProbeResult {
+pub fn liveness(monitor: &dyn NodeStatus, timeout: Duration) -> HealthProbeResult {
     static STALLS: LineLimit = LineLimit::few();
     let Some(stalled) = monitor.stalled_shard(timeout) else {
         return Ok("live".to_owned());
@@ -116,14 +113,14 @@ pub fn liveness(monitor: &NodeHealthAndMetricsSource, timeout: Duration) -> Heal
 }
 
 /// Whether the node serves clients.
-pub fn readiness(monitor: &NodeHealthAndMetricsSource) -> HealthProbeResult {
+pub fn readiness(monitor: &dyn NodeStatus) -> HealthProbeResult {
     match monitor.readiness() {
         Ok(()) => Ok("ready".to_owned()),
         Err(reason) => Err(format!("not ready ({}): {reason}", monitor.state().name())),
     }
 }
 
-fn in_sync(monitor: &NodeHealthAndMetricsSource) -> HealthProbeResult {
+fn in_sync(monitor: &dyn NodeStatus) -> HealthProbeResult {
     match monitor.in_sync_report() {
         Ok(report) if report.is_in_sync() => Ok(report.to_string()),
         Ok(report) => Err(report.to_string()),
@@ -131,7 +128,7 @@ fn in_sync(monitor: &NodeHealthAndMetricsSource) -> HealthProbeResult {
     }
 }
 
-fn safe_to_stop(monitor: &NodeHealthAndMetricsSource) -> HealthProbeResult {
+fn safe_to_stop(monitor: &dyn NodeStatus) -> HealthProbeResult {
     match monitor.safe_to_stop_report() {
         Ok(report) if report.is_safe() => Ok(report.to_string()),
         Ok(report) => Err(report.to_string()),

@@ -8,7 +8,7 @@ use console::WebConsoleConnectionAddresses;
 use http::header::ALLOW;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
-use server::monitor::NodeHealthAndMetricsSource;
+use status::NodeStatus;
 
 use crate::connection_table::{HttpConnectionHandle, HttpUnreadResponsePool};
 use crate::console_requests::WebConsoleRequestDispatcher;
@@ -22,17 +22,14 @@ const NOT_FOUND: &str = "This port serves /metrics, /livez, /readyz, /tiering, /
 
 /// Everything that the port serves.
 pub struct HttpRequestRouter {
-    monitor: Arc<NodeHealthAndMetricsSource>,
+    monitor: Arc<dyn NodeStatus>,
     probes: HealthProbeEndpoints,
     scrape: MetricsScrapeEndpoint,
     console: Option<Arc<WebConsoleRequestDispatcher>>,
 }
 
 impl HttpRequestRouter {
-    pub fn new(
-        settings: &HttpPortSettings,
-        monitor: &Arc<NodeHealthAndMetricsSource>,
-    ) -> HttpRequestRouter {
+    pub fn new(settings: &HttpPortSettings, monitor: &Arc<dyn NodeStatus>) -> HttpRequestRouter {
         let console = settings.console.as_ref();
         let console = console.filter(|_| !monitor.config().is_only_kraft_controller());
         HttpRequestRouter {
@@ -86,7 +83,7 @@ impl HttpRequestRouter {
         }
         // `/livez` and `/readyz` name no topic, and must not fail for a checker that looks like a browser.
         if !matches!(probe, Some(HealthProbeKind::Live | HealthProbeKind::Ready))
-            && let Err(reason) = console::check_host_of_browser(&request, peer, &self.monitor)
+            && let Err(reason) = console::check_host_of_browser(&request, peer, &*self.monitor)
         {
             return response::text(StatusCode::MISDIRECTED_REQUEST, reason);
         }

@@ -10,7 +10,7 @@ use logging::text::Quoted;
 use metrics::{
     PROMETHEUS_TEXT_CONTENT_TYPE, PrometheusExporterNamingScheme, write_prometheus_text,
 };
-use server::monitor::{NodeHealthAndMetricsSource, ShardUnresponsiveError};
+use status::{NodeStatus, ShardUnresponsiveError};
 
 use crate::blocking_limiter::{HttpBlockingWorkLimiter, HttpRequestsSharingResult};
 use crate::connection_table::HttpUnreadResponsePool;
@@ -23,7 +23,7 @@ type MetricsPageResult = Result<HttpGzipBody, ShardUnresponsiveError>;
 
 /// Serves `/metrics`.
 pub struct MetricsScrapeEndpoint {
-    monitor: Arc<NodeHealthAndMetricsSource>,
+    monitor: Arc<dyn NodeStatus>,
     default_names: PrometheusExporterNamingScheme,
     queue: HttpBlockingWorkLimiter,
     /// For each naming scheme.
@@ -33,10 +33,7 @@ pub struct MetricsScrapeEndpoint {
 
 impl MetricsScrapeEndpoint {
     /// `default_names` is the checked value of `chiplog.metrics.names`.
-    pub fn new(
-        monitor: Arc<NodeHealthAndMetricsSource>,
-        default_names: &str,
-    ) -> MetricsScrapeEndpoint {
+    pub fn new(monitor: Arc<dyn NodeStatus>, default_names: &str) -> MetricsScrapeEndpoint {
         MetricsScrapeEndpoint {
             monitor,
             default_names: PrometheusExporterNamingScheme::from_name(default_names)

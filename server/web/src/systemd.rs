@@ -11,7 +11,7 @@ use std::{env, io, thread};
 
 use logging::rate_limit::LineLimit;
 use logging::text::one_line;
-use server::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
+use status::{BrokerLifecycleState, NodeStatus};
 
 use crate::probes;
 
@@ -59,10 +59,7 @@ struct SystemdNotificationHistory {
 
 impl SystemdNotifier {
     /// Starts the thread that notifies, if a service manager has asked for it. The node also runs if that fails.
-    pub fn start(
-        monitor: &Arc<NodeHealthAndMetricsSource>,
-        liveness_timeout: Duration,
-    ) -> Option<Arc<Self>> {
+    pub fn start(monitor: &Arc<dyn NodeStatus>, liveness_timeout: Duration) -> Option<Arc<Self>> {
         let path = env::var_os("NOTIFY_SOCKET").filter(|it| !it.is_empty())?;
         let variable = |name| env::var(name).ok();
         let watchdog = watchdog_timeout(variable("WATCHDOG_USEC"), variable("WATCHDOG_PID"));
@@ -71,7 +68,7 @@ impl SystemdNotifier {
             let (on_thread, monitor) = (notifier.clone(), monitor.clone());
             thread::Builder::new()
                 .name("systemd".to_owned())
-                .spawn(move || on_thread.notify_forever(&monitor, liveness_timeout, watchdog))?;
+                .spawn(move || on_thread.notify_forever(&*monitor, liveness_timeout, watchdog))?;
             Ok(notifier)
         });
         let warn = |error: &io::Error| {
@@ -107,7 +104,7 @@ impl SystemdNotifier {
 
     fn notify_forever(
         &self,
-        monitor: &NodeHealthAndMetricsSource,
+        monitor: &dyn NodeStatus,
         liveness_timeout: Duration,
         watchdog: Option<Duration>,
     ) {
@@ -134,8 +131,8 @@ impl SystemdNotifier {
             };
             // Two messages may be late before the watchdog ends the node.
             let interval = watchdog.map_or(interval, |timeout| interval.min(timeout / 3));
-            monitor.wait_until(interval.max(INTERVAL_MIN), |now| {
-                (now.state(), now.readiness().is_ok()) != (node.state, node.is_ready)
+            monitor.wait_until(interval.max(INTERVAL_MIN), &|| {
+                (monitor.state(), monitor.readiness().is_ok()) != (node.state, node.is_ready)
             });
         }
     }
@@ -153,10 +150,7 @@ impl SystemdNotifier {
 }
 
 impl NodeConditionForSystemd {
-    fn of(
-        monitor: &NodeHealthAndMetricsSource,
-        liveness_timeout: Duration,
-    ) -> NodeConditionForSystemd {
+    fn of(monitor: &dyn NodeStatus, liveness_timeout: Duration) -> NodeConditionForSystemd {
         let state = monitor.state();
         let readiness = probes::readiness(monitor);
         let liveness = probes::liveness(monitor, liveness_timeout);

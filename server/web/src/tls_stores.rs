@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use config::http::HTTP_LISTENER_NAME;
 use security::tls::{KeyAndTrustStoreDigests, TlsConfigError, TlsServerContext, TlsSettings};
-use server::monitor::NodeHealthAndMetricsSource;
+use status::NodeStatus;
 
 use crate::blocking_limiter::off_thread;
 
@@ -30,7 +30,7 @@ impl HttpPortTlsStores {
     /// Reads the stores. Blocks.
     pub fn load(
         settings: &TlsSettings,
-        monitor: &NodeHealthAndMetricsSource,
+        monitor: &dyn NodeStatus,
     ) -> Result<HttpPortTlsStores, TlsConfigError> {
         let context = TlsServerContext::load(settings)?;
         log_warnings(context.warnings());
@@ -43,19 +43,19 @@ impl HttpPortTlsStores {
         self.context().config()
     }
 
-    pub async fn reload_forever(self: Arc<Self>, monitor: Arc<NodeHealthAndMetricsSource>) {
+    pub async fn reload_forever(self: Arc<Self>, monitor: Arc<dyn NodeStatus>) {
         let mut pending = None;
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let (stores, monitor) = (self.clone(), monitor.clone());
-            pending = off_thread(move || stores.reload_if_changed(&monitor, pending)).await;
+            pending = off_thread(move || stores.reload_if_changed(&*monitor, pending)).await;
         }
     }
 
     /// Blocks. Returns the change that is still not in effect.
     fn reload_if_changed(
         &self,
-        monitor: &NodeHealthAndMetricsSource,
+        monitor: &dyn NodeStatus,
         pending: Option<PendingHttpPortTlsReload>,
     ) -> Option<PendingHttpPortTlsReload> {
         let (present, config) = (self.context(), monitor.config());
@@ -91,7 +91,7 @@ impl HttpPortTlsStores {
         &self,
         present: &TlsServerContext,
         settings: &TlsSettings,
-        monitor: &NodeHealthAndMetricsSource,
+        monitor: &dyn NodeStatus,
     ) -> Result<(), TlsConfigError> {
         let next = TlsServerContext::load(settings)?;
         present.check_replacement(&next)?;

@@ -13,7 +13,7 @@
 //! 4. `broker_channels` sends LeaderAndIsr to the replicas, and UpdateMetadata to all brokers.
 //! 5. On each broker `control_requests/apply_leader_and_isr` checks the epoch and calls `Shard::update_role`.
 //!    `partition/role` begins the epoch, and the shard's role change hooks start fetchers and load coordinators.
-//! 6. Followers truncate and fetch from the new leader (`inter_broker/replica_fetcher`). Clients find it in the
+//! 6. Followers truncate and fetch from the new leader (`broker/replica_fetcher`). Clients find it in the
 //!    published image.
 //!
 //! It has a thread of its own: deciding about all partitions of a cluster takes longer than a shard or the

@@ -84,7 +84,7 @@ pub enum ZkRejectionReason {
          brokers"
     )]
     Forbidden(String),
-    /// See the server's `zk/migration/write_fence`.
+    /// See the server's `zk_mode/migration/write_fence`.
     #[error("a KRaft controller has taken over the cluster")]
     Migrated,
     /// Any other error of ZooKeeper, with its text.

@@ -5,7 +5,7 @@ use chiplog_tests::raw::Body;
 
 use super::frames::{FRAME_BYTES, TOPIC, name};
 
-/// The weights with which the node limits decoded requests; see `server/src/request.rs`.
+/// The weights with which the node limits decoded requests; see `server/broker/src/request.rs`.
 const BASE_BYTES: usize = 24 * 1024 * 1024;
 const PER_FRAME_BYTE: usize = 7;
 const TIMES: usize = 4;

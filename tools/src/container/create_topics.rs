@@ -14,7 +14,7 @@ use protocol::error::ErrorCode;
 use protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use server::monitor::NodeHealthAndMetricsSource;
+use status::NodeStatus;
 
 use super::LOGGER;
 use super::variables::ContainerEnvironmentVariables;
@@ -72,7 +72,7 @@ fn parse(entry: &str) -> Option<CreatableTopic<'static>> {
 
 /// Tries each topic once, and returns those that may succeed later.
 pub fn create(
-    monitor: &NodeHealthAndMetricsSource,
+    monitor: &dyn NodeStatus,
     mut topics: Vec<CreatableTopic<'static>>,
 ) -> Vec<CreatableTopic<'static>> {
     topics.retain(|topic| {
@@ -83,7 +83,7 @@ pub fn create(
 }
 
 /// Tries the topics until they exist, or for [`WAIT_MAX`].
-pub fn retry(monitor: &NodeHealthAndMetricsSource, mut topics: Vec<CreatableTopic<'static>>) {
+pub fn retry(monitor: &dyn NodeStatus, mut topics: Vec<CreatableTopic<'static>>) {
     if topics.is_empty() {
         return;
     }
@@ -102,10 +102,7 @@ pub fn retry(monitor: &NodeHealthAndMetricsSource, mut topics: Vec<CreatableTopi
 }
 
 /// Logs a final result, or returns why another attempt is needed.
-fn attempt(
-    monitor: &NodeHealthAndMetricsSource,
-    topic: &CreatableTopic<'static>,
-) -> Option<ToolClientError> {
+fn attempt(monitor: &dyn NodeStatus, topic: &CreatableTopic<'static>) -> Option<ToolClientError> {
     match local_client(monitor).and_then(|mut client| Ok(send(&mut client, topic)?)) {
         Ok(()) => tracing::info!(target: LOGGER, "Created topic {}.", topic.name),
         Err(ToolError::Client(error)) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {}
@@ -141,7 +138,7 @@ fn send(client: &mut ToolClusterClient, topic: &CreatableTopic<'static>) -> Clie
         .try_for_each(|it| ToolClientError::check(it.error_code, it.error_message))
 }
 
-fn local_client(monitor: &NodeHealthAndMetricsSource) -> ToolResult<ToolClusterClient> {
+fn local_client(monitor: &dyn NodeStatus) -> ToolResult<ToolClusterClient> {
     let config = monitor.config();
     let names = [None]
         .into_iter()

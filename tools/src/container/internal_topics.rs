@@ -1,7 +1,7 @@
 //! Chooses the replicas of the internal topics where the variables are those of an image that starts from Kafka's
 //! sample file. That file has one replica, so users of Bitnami's and wurstmeister's images set none for a single broker.
 
-use server::monitor::NodeHealthAndMetricsSource;
+use status::NodeStatus;
 
 use super::LOGGER;
 use super::settings::ContainerNodeSettings;
@@ -16,7 +16,7 @@ pub fn lower_default_replicas(settings: &mut ContainerNodeSettings) {
 }
 
 /// A broker is ready even if the cluster is too small to serve a group.
-pub fn warn_of_missing_brokers(monitor: &NodeHealthAndMetricsSource) {
+pub fn warn_of_missing_brokers(monitor: &dyn NodeStatus) {
     let Some(image) = monitor
         .image()
         .filter(|it| it.topic("__consumer_offsets").is_none())

@@ -7,15 +7,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use logging::rate_limit::LineLimit;
-use node::state::console_tickets::{PRESENT, REDEEM, node_and_address};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use ring::event::{FirstFinishedFutureOutput, first_of};
+use status::console_tickets::{PRESENT, REDEEM, node_and_address};
 
 use crate::connection::ClientConnection;
-use crate::inter_broker::peers::Peers;
+use crate::peers::Peers;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 

@@ -1,4 +1,4 @@
-//! Finds the shard that owns a partition, and brings new placements (`node/shard_placement`) to all shards.
+//! Finds the shard that owns a partition, and brings new placements (`node/state/shard_placement`) to all shards.
 //!
 //! Invariant: all shards know the owner of a partition before its log is opened, and until it is closed and not
 //! offline. So where a shard knows no owner, no shard has a log.

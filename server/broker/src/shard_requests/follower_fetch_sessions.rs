@@ -1,6 +1,6 @@
 //! Serves the fetch sessions of followers on the shard that owns the partitions. A shard session keeps the
 //! follower's fetch offsets, and reads only the partitions that are named or have changed. The shard with the
-//! follower's connection merges the responses (`handle/records/fetch/follower_session`).
+//! follower's connection merges the responses (`fetch/follower_session`).
 
 use std::cell::RefCell;
 use std::collections::HashMap;

@@ -113,7 +113,7 @@ impl TlsKeystoreReloader {
         let pending = self.pending.borrow_mut().remove(listener);
         let open = shard.node.listener_security.of(listener)?;
         let settings = shard.live().listener_security.get(listener)?.clone();
-        // With other differences the listener is closed and opened again (`listeners/reconfigure`).
+        // With other differences the listener is closed and opened again (`reconfigure_listeners`).
         let is_same_listener = open.settings.differs_only_in_stores(&settings);
         let tls = settings.tls.clone().filter(|_| is_same_listener)?;
         let (old, wanted, of_files) = (open.clone(), settings.clone(), tls.clone());

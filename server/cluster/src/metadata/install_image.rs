@@ -7,7 +7,7 @@
 //! current image has its partitions.
 //!
 //! A broker in ZooKeeper mode gets its partitions and their roles from the controller's requests
-//! (`zk/control_requests`). There an image only changes the metadata that clients get, and topic settings.
+//! (`zk_mode/control_requests`). There an image only changes the metadata that clients get, and topic settings.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

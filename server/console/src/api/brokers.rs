@@ -10,7 +10,7 @@ use replication::restart_checks::{
     LISTED_PARTITIONS_MAX, PartitionRiskOnBrokerStop, PartitionStateForRestartCheck,
 };
 use serde_json::{Value, json};
-use server::monitor::{NodeHealthAndMetricsSource, WebConsoleClusterMode};
+use status::{NodeStatus, WebConsoleClusterMode};
 
 use super::{WebConsoleApiCall, merged};
 use crate::cluster::log_dirs::WebConsoleLogDirSizes;
@@ -172,10 +172,7 @@ fn replicas_being_added(call: &WebConsoleApiCall<'_>) -> WebConsolePartitionMap<
 }
 
 /// Looks up `min.insync.replicas`. Deriving a topic's settings is slow, so the default is derived once.
-fn min_isr_lookup(
-    monitor: &NodeHealthAndMetricsSource,
-    image: &MetadataImage,
-) -> impl FnMut(&str) -> usize {
+fn min_isr_lookup(monitor: &dyn NodeStatus, image: &MetadataImage) -> impl FnMut(&str) -> usize {
     let mut default = None;
     move |topic| {
         let derive = || monitor.min_insync_replicas(image, topic);

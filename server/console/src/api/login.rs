@@ -13,7 +13,7 @@ use security::sasl::{SaslMechanism, SaslMechanismAndCredentials};
 use security::secret::Secret;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use server::monitor::WebConsoleKafkaListener;
+use status::WebConsoleKafkaListener;
 
 use super::WebConsoleRouteAccessLevel::{Metadata, Write};
 use super::{WebConsoleCaller, check_method, listener_of};

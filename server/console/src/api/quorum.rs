@@ -6,7 +6,7 @@ use protocol::messages::describe_quorum::{
 };
 use protocol::topic_name::CLUSTER_METADATA;
 use serde_json::{Value, json};
-use server::monitor::WebConsoleClusterMode;
+use status::WebConsoleClusterMode;
 
 use super::WebConsoleApiCall;
 use crate::cluster::{WebConsoleClusterAccessContext, only};

@@ -5,7 +5,7 @@
 
 use client::ClientIsolationLevel::ReadUncommitted;
 use serde_json::{Value, json};
-use server::monitor::TieredPartition;
+use status::TieredPartition;
 
 use super::WebConsoleApiCall;
 use crate::cluster::metadata::{WebConsoleTopicMetadata, leader_of};

@@ -12,7 +12,7 @@ use protocol::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponseBroker, MetadataResponsePartition,
     MetadataResponseTopic,
 };
-use server::monitor::WebConsoleClusterMode;
+use status::WebConsoleClusterMode;
 
 use super::{WebConsoleClusterAccessContext, only};
 use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult};

@@ -4,7 +4,7 @@
 use controller::MetadataImage;
 use controller::topics::internal::InternalTopicSettings;
 
-use crate::SharedNodeState;
+use crate::state::SharedNodeState;
 
 impl SharedNodeState {
     pub fn internal_topics(&self, image: &MetadataImage) -> InternalTopicSettings {

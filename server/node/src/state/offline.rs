@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use protocol::ids::Uuid;
 
-use crate::TopicIdPartition;
+use crate::state::partition_key::TopicIdPartition;
 
 /// The partitions of the node whose log is unavailable.
 #[derive(Default)]

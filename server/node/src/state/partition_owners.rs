@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use crate::TopicIdPartition;
 use crate::state::integer_hash_map::TrustedKeyMap;
+use crate::state::partition_key::TopicIdPartition;
 
 /// With 200,000 partitions, a new topic copies about 800 entries.
 const CHUNKS: usize = 256;

@@ -9,9 +9,10 @@ use config::ServerConfig;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs, Uuid};
 use tiering::{Event, Index, metadata_partition};
 
+use crate::clock;
+use crate::state::partition_key::TopicIdPartition;
 use crate::state::remote_counters::RemoteCounters;
 use crate::state::waiters::Waiters;
-use crate::{TopicIdPartition, clock};
 
 /// Exists with `remote.log.storage.system.enable=true`.
 pub struct RemoteLogs {

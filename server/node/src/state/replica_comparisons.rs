@@ -11,7 +11,7 @@ use logging::rate_limit::LineLimit;
 use protocol::ids::{BrokerId, Offset};
 use replication::EpochEnd;
 
-use crate::TopicIdPartition;
+use crate::state::partition_key::TopicIdPartition;
 
 /// The comparison of one partition with one follower.
 #[derive(Clone, Copy)]

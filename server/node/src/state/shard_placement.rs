@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use controller::MetadataImage;
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
-use crate::TopicIdPartition;
+use crate::state::partition_key::TopicIdPartition;
 use crate::state::partition_owners::PartitionOwnerTable;
 
 /// Replicas of this node that are placed together, and the brokers of their cluster.

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use protocol::error::ErrorCode;
 
-use crate::TopicIdPartition;
+use crate::state::partition_key::TopicIdPartition;
 
 /// The epoch that opens a session.
 pub const INITIAL_EPOCH: i32 = 0;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use broker::inter_broker::peers::Peers;
+use broker::peers::Peers;
 use broker::shard::Shard;
 use coordinator::share::state::Request;
 use coordinator::share::wire::Codec;

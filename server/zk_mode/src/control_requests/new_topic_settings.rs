@@ -16,7 +16,7 @@ const WITHIN: Duration = Duration::from_secs(1);
 
 impl ControlRequestQueue {
     /// Reads the settings that `image` does not have. If ZooKeeper does not respond soon, they are read later
-    /// (`zk/reregister_and_reload`).
+    /// (`reregister_and_reload`).
     pub(super) async fn read_settings(
         &self,
         image: &MetadataImage,

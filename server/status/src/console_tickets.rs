@@ -6,11 +6,9 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use protocol::ids::BrokerId;
+use protocol::ids::{BrokerId, Uuid};
 use protocol::messages::api_versions::ApiVersionsRequest;
 use security::principal::KafkaPrincipal;
-
-use crate::entropy::random_uuid;
 
 /// The name of the software in the ApiVersions request with which the console presents a ticket. The colon is not
 /// allowed there, so brokers that know no tickets respond with INVALID_REQUEST.
@@ -31,7 +29,9 @@ pub struct ConsoleTicket<'a> {
 impl ConsoleTickets {
     /// `node` is the id of this node.
     pub fn issue(&self, node: i32, browser: IpAddr) -> ConsoleTicket<'_> {
-        let text = format!("{node} {browser} {}", random_uuid());
+        let mut secret = Uuid::ZERO;
+        getrandom::fill(&mut secret.0).expect("the operating system gives random bytes");
+        let text = format!("{node} {browser} {secret}");
         self.lock().insert(text.clone(), None);
         ConsoleTicket {
             tickets: self,
