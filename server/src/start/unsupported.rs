@@ -44,7 +44,7 @@ pub enum Unsupported {
     #[error(
         "the log directories have tiered logs, such as one of {0}, but no metadata log with the settings of their \
          topics. Put __cluster_metadata-0 back. If it is lost, move the directories away, start with empty ones, and \
-         restore the topics from the store: see docs/restore.md. Run Kafka on those of a ZooKeeper broker"
+         restore the topics from the store: see docs/topics_from_bucket.md. Run Kafka on those of a ZooKeeper broker"
     )]
     TieredWithoutMetadata(String),
 }

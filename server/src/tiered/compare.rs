@@ -221,7 +221,7 @@ pub fn report_other_records<'a>(
             partition = %partition.name(),
             "the log has other records or none from offset {from} on, but tiered storage has records up to {}, as after a backup was \
              put back, a lost disk or an unclean election. They are not served. A standalone node whose log has taken no new records \
-             gets them back at its next start; otherwise see docs/restore.md",
+             gets them back at its next start; otherwise see docs/topics_from_bucket.md",
             end - 1
         );
     }

@@ -133,7 +133,7 @@ async fn delete_if_due(shard: &Rc<Shard>, key: TopicIdPartition, index: &Index, 
             %partition,
             %topic_id,
             "keeping the remote segments of an unknown topic, since no broker has recorded its deletion; \
-             docs/restore.md shows how to restore or delete them"
+             docs/topics_from_bucket.md shows how to restore or delete them"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Restores a partition from the bucket, on the broker that is to lead it (docs/restore.md).
+//! Restores a partition from the bucket, on the broker that is to lead it (docs/topics_from_bucket.md).
 //!
 //! 1. Read the manifests, and record the segments that `__remote_log_metadata` lacks.
 //! 2. Restart the log at their end, and take the role. Followers then begin as any new replica does.
@@ -187,7 +187,7 @@ async fn find_log(
     Ok(log.ok_or_else(|| {
         format!(
             "{folder} in {store} lacks the segment that ends at offset {end}: check this broker's store and key prefix, \
-             or see docs/restore.md"
+             or see docs/topics_from_bucket.md"
         )
     })?)
 }

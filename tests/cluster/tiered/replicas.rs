@@ -282,5 +282,5 @@ fn tiered_logs_of_other_programs_are_not_opened_without_their_metadata_log() {
     fs::remove_dir_all(node.log_directory().join("__cluster_metadata-0")).unwrap();
     fs::remove_file(node.log_directory().join("t-0/chiplog.tiered")).unwrap();
     assert!(node.try_start_again().is_err());
-    assert!(node.output().contains("docs/restore.md"));
+    assert!(node.output().contains("docs/topics_from_bucket.md"));
 }

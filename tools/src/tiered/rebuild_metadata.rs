@@ -40,10 +40,10 @@ pub fn remaining(seen: &Observation, allows_gaps: bool) -> Vec<String> {
             let remedy = match loss.kind {
                 Kind::Shortened => {
                     "An existing log is not replaced: stop its producers, do not delete the topic, and see \
-                     docs/restore.md."
+                     docs/topics_from_bucket.md."
                 }
                 Kind::Replaced if !allows_gaps => {
-                    "See docs/restore.md, or accept the loss with --allow-gaps."
+                    "See docs/topics_from_bucket.md, or accept the loss with --allow-gaps."
                 }
                 _ if seen.untiered.contains(key) => "Set that, and repeat the command.",
                 _ if allows_gaps || seen.unchecked.contains_key(key) => continue,

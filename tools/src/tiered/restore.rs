@@ -97,7 +97,7 @@ pub fn run(options: &Options, out: &mut dyn Write) -> ToolResult {
     }
     if !options.allow_gaps && requests.iter().any(|it| it.1) {
         return Err(ToolError::message(
-            "Segments are missing or damaged, or replaced by later uploads. Put their objects back, see docs/restore.md for \
+            "Segments are missing or damaged, or replaced by later uploads. Put their objects back, see docs/topics_from_bucket.md for \
              replaced ones, or restore the rest with --allow-gaps. Nothing was changed.",
         ));
     }

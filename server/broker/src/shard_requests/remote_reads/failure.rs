@@ -25,7 +25,7 @@ pub(super) enum Failure {
     NotLoaded(String),
     #[error(
         "__remote_log_metadata has no segment with offsets {} to {}; `chiplog tiered restore` lists them again if the store has them \
-         (docs/restore.md), and only otherwise delete the records before offset {}",
+         (docs/topics_from_bucket.md), and only otherwise delete the records before offset {}",
         .0.start, .0.end - 1, .0.end
     )]
     NoSegment(Range<Offset>),
