@@ -38,7 +38,9 @@ const CHUNK_BYTES: u32 = 64 << 10;
 const DECOMPRESSED_BYTES_MAX: usize = 16 << 20;
 
 /// What an operator can do about lost records of the metadata topic.
-const REMEDY: &str = "Remote segments that it no longer lists cannot be read. Their objects are kept: see docs/topics_from_bucket.md";
+const REMEDY: &str = "Remote segments that it no longer lists stay in the store, and can be read once the leaders of \
+    their partitions have recorded them again. chiplog's leaders do that by themselves; where Kafka leads, see \
+    docs/topics_from_bucket.md";
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Task {
