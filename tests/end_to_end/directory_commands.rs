@@ -57,7 +57,7 @@ fn commands(section: &str) -> io::Result<String> {
     let document = fs::read_to_string(document)?;
     let after = |text: &str, mark: &str| text.split_once(mark).map(|(_, after)| after.to_owned());
     let commands = after(&document, &format!("\n## {section}\n"))
-        .and_then(|section| after(&section, "\n```sh\n"))
+        .and_then(|section| after(&section, "```sh\n"))
         .and_then(|commands| Some(commands.split_once("```")?.0.to_owned()));
     commands.ok_or_else(|| io::Error::other(format!("{section} has no commands")))
 }
