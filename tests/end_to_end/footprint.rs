@@ -1,6 +1,5 @@
 //! Shows: the node starts fast and uses little memory. The limits are generous, because they apply
-//! to all builds; the benchmarks show the real values of 100 ms until the first response and 40 MiB
-//! of resident memory when idle.
+//! to all builds; docs/benchmarks.md has the measured values.
 
 use std::time::Duration;
 
