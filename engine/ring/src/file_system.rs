@@ -20,7 +20,7 @@ struct FileSystemProfile {
     inline: InlineFileWritePolicy,
     /// Whether reads of cached pages wait for the lock that a write holds.
     reads_lock: bool,
-    /// Whether appends into reserved blocks were measured (docs/benchmarks.md, "Ten minutes"), and a truncation frees
+    /// Whether appends into reserved blocks were measured (docs/benchmarks.md, "File systems"), and a truncation frees
     /// those that were not used.
     gains_by_reserving: bool,
 }
