@@ -19,6 +19,7 @@ mod deadlines;
 mod delete_and_expire;
 mod describe;
 mod fetch_offsets;
+mod groups;
 mod heartbeat_and_leave;
 mod join;
 mod large_commit;
@@ -58,9 +59,10 @@ use classic_group::ClassicGroup;
 use cluster::{Cluster, NoCluster};
 use context::{GroupEventContext, GroupTimerKey, InFlightGroupWrites};
 use deadlines::{DeadlineQueue, GroupTimerDeadline};
+use groups::{Group, GroupsById, Protocol, classic, modern};
 use heartbeat_and_leave::on_session_alarm;
 use large_commit::LargeOffsetCommits;
-use modern::{AnyGroup, dispatch};
+use modern::dispatch;
 pub use modern::{Assignment, GroupType, Partition, State, Targets};
 use pending_write::PendingGroupWrite;
 use rebalance::{complete_if_all_joined, on_join_alarm, on_sync_alarm};
@@ -72,7 +74,6 @@ pub use state::GroupState;
 pub struct GroupCoordinator {
     settings: GroupCoordinatorSettings,
     groups: GroupsById,
-    modern: ModernById,
     cluster: Rc<dyn Cluster>,
     /// For each producer, the groups in which it has offsets in an open transaction.
     transactions: BTreeMap<ProducerId, BTreeSet<Rc<str>>>,
@@ -98,8 +99,6 @@ pub enum Effect {
     Assign(Rc<str>, Assignment),
 }
 
-type ModernById = BTreeMap<Rc<str>, AnyGroup>;
-type GroupsById = BTreeMap<Rc<str>, ClassicGroup>;
 type GroupActions = Vec<CoordinatorAction<GroupCoordinator>>;
 
 impl GroupCoordinator {
@@ -112,7 +111,6 @@ impl GroupCoordinator {
     pub fn in_cluster(settings: GroupCoordinatorSettings, cluster: Rc<dyn Cluster>) -> Self {
         Self {
             cluster,
-            modern: BTreeMap::new(),
             settings,
             groups: BTreeMap::new(),
             transactions: BTreeMap::new(),
@@ -124,26 +122,12 @@ impl GroupCoordinator {
         }
     }
 
-    /// Splits the coordinator into its classic groups and the context of one event.
+    /// Splits the coordinator into its groups and the context of one event.
     fn with_context<'a>(
         &'a mut self,
         now: CoordinatorTime,
         out: &'a mut GroupActions,
     ) -> (&'a mut GroupsById, GroupEventContext<'a>) {
-        let (groups, _, context) = self.split(now, out);
-        (groups, context)
-    }
-
-    /// The same, with the other groups too.
-    fn split<'a>(
-        &'a mut self,
-        now: CoordinatorTime,
-        out: &'a mut GroupActions,
-    ) -> (
-        &'a mut GroupsById,
-        &'a mut ModernById,
-        GroupEventContext<'a>,
-    ) {
         let context = GroupEventContext {
             now,
             settings: &self.settings,
@@ -153,7 +137,12 @@ impl GroupCoordinator {
             large_commits: &mut self.large_commits,
             out,
         };
-        (&mut self.groups, &mut self.modern, context)
+        (&mut self.groups, context)
+    }
+
+    /// Creates a group, or replaces its protocol. Its offsets stay.
+    fn set_protocol(&mut self, id: Rc<str>, protocol: Protocol) {
+        self.groups.entry(id).or_default().protocol = protocol;
     }
 
     /// Whether the alarm of a popped entry still exists and is due.
@@ -163,21 +152,20 @@ impl GroupCoordinator {
         entry: CoordinatorMonotonicMs,
         now: CoordinatorMonotonicMs,
     ) -> bool {
+        let groups = &mut self.groups;
         let alarm = match timer {
             GroupTimerKey::Session(id, member) => {
-                let member = self.groups.get_mut(id).and_then(|it| it.member_mut(member));
+                let member = classic(groups, id).and_then(|it| it.member_mut(member));
                 member.map(|member| &mut member.session)
             }
             GroupTimerKey::Pending(id, member) => {
-                let group = self.groups.get_mut(id);
-                group.and_then(|group| group.pending.get_mut(member))
+                classic(groups, id).and_then(|it| it.pending.get_mut(member))
             }
-            GroupTimerKey::Join(id) => self.groups.get_mut(id).map(|it| &mut it.join_alarm),
-            GroupTimerKey::Sync(id) => self.groups.get_mut(id).map(|it| &mut it.sync_alarm),
-            GroupTimerKey::Modern(id, timer) => self
-                .modern
-                .get_mut(id)
-                .and_then(|group| dispatch!(group, it => it.alarm(timer))),
+            GroupTimerKey::Join(id) => classic(groups, id).map(|it| &mut it.join_alarm),
+            GroupTimerKey::Sync(id) => classic(groups, id).map(|it| &mut it.sync_alarm),
+            GroupTimerKey::Modern(id, timer) => {
+                modern(groups, id).and_then(|group| dispatch!(group, it => it.alarm(timer)))
+            }
             GroupTimerKey::Retention => Some(&mut self.retention),
             GroupTimerKey::PendingLargeOffsetCommit => Some(&mut self.large_commits.alarm),
         };
@@ -206,14 +194,7 @@ impl GroupCoordinator {
 }
 
 fn existing<'a>(groups: &'a mut GroupsById, id: &str) -> &'a mut ClassicGroup {
-    groups.get_mut(id).expect("an existing group")
-}
-
-/// A group and its id.
-fn entry<'a>(groups: &'a mut GroupsById, id: &str) -> Option<(Rc<str>, &'a mut ClassicGroup)> {
-    let id = groups.get_key_value(id)?.0.clone();
-    let group = groups.get_mut(&id)?;
-    Some((id, group))
+    classic(groups, id).expect("an existing classic group")
 }
 
 impl CoordinatorStateMachine for GroupCoordinator {
@@ -352,7 +333,7 @@ impl CoordinatorStateMachine for GroupCoordinator {
         self.reject_large_commits(out);
         self.unload_share_groups(out);
         let (groups, mut context) = self.with_context(CoordinatorTime::default(), out);
-        for group in groups.values_mut() {
+        for group in groups.values_mut().filter_map(Group::classic_mut) {
             for member in group.member_ids() {
                 if let Some(token) = group.set_join_request(&member, None) {
                     context.reject_join(token, &member, ErrorCode::NotCoordinator);

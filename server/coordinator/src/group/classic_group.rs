@@ -13,7 +13,6 @@ use protocol::wire::WireDecoder;
 
 use super::deadlines::GroupTimerDeadline;
 use super::member::GroupMember;
-use super::offsets::GroupOffsets;
 use super::state::GroupState;
 use crate::state_machine::CoordinatorRequestId;
 use crate::time::{CoordinatorPastEventTime, CoordinatorTime};
@@ -36,7 +35,7 @@ pub enum RebalanceJoinWait {
     },
 }
 
-/// A group of the classic protocol: its members, generation and committed offsets.
+/// A group of the classic protocol: its members and their generation.
 #[derive(Default)]
 pub struct ClassicGroup {
     state: GroupState,
@@ -69,7 +68,6 @@ pub struct ClassicGroup {
     pub join_alarm: GroupTimerDeadline,
     /// End of the wait for SyncGroup requests.
     pub sync_alarm: GroupTimerDeadline,
-    pub offsets: GroupOffsets,
 }
 
 impl ClassicGroup {
@@ -305,9 +303,14 @@ impl ClassicGroup {
         self.subscribed.as_ref().filter(|_| self.is_of_consumers())
     }
 
-    /// Whether the group can be removed without loss.
+    /// Whether a member may be reading a topic. That holds for every topic if the subscriptions are unknown.
+    pub fn subscribes(&self, topic: &str) -> bool {
+        self.state != GroupState::Empty && self.subscribed().is_none_or(|it| it.contains(topic))
+    }
+
+    /// Whether it has no members, and waits for none.
     pub fn is_idle(&self) -> bool {
-        self.state == GroupState::Empty && self.offsets.is_empty() && self.pending.is_empty()
+        self.state == GroupState::Empty && self.pending.is_empty()
     }
 
     fn first_member(&self) -> Option<Rc<str>> {

@@ -12,6 +12,7 @@ use protocol::messages::txn_offset_commit::TxnOffsetCommitRequestPartition;
 
 use super::classic_group::ClassicGroup;
 use super::commit_response::{respond, response_topics};
+use super::groups::Protocol;
 use super::heartbeat_and_leave::renew;
 use super::join::validate_generation;
 use super::large_commit::OffsetCommitPartitionCursor;
@@ -87,18 +88,15 @@ impl GroupCoordinator {
     /// The errors that depend on the version of the request.
     fn check_version(&self, commit: &OffsetCommitWithSizeLimit) -> Result<(), ErrorCode> {
         let (request, knows_epochs) = (&commit.request, commit.version >= MEMBER_EPOCH_SINCE);
-        let is_unknown = || {
-            request.generation_id_or_member_epoch >= 0
-                && !self.groups.contains_key(&*request.group_id)
-        };
-        match self.modern.get(&*request.group_id) {
-            Some(group)
+        let is_member = request.generation_id_or_member_epoch >= 0;
+        match self.groups.get(&*request.group_id).map(|it| &it.protocol) {
+            Some(Protocol::Modern(group))
                 if !knows_epochs
                     && dispatch!(group, it => it.has_new_member(&request.member_id)) =>
             {
                 Err(ErrorCode::UnsupportedVersion)
             }
-            None if knows_epochs && is_unknown() && self.cluster.is_kafka_4() => {
+            None if knows_epochs && is_member && self.cluster.is_kafka_4() => {
                 Err(ErrorCode::GroupIdNotFound)
             }
             _ => Ok(()),
@@ -235,8 +233,11 @@ impl GroupCoordinator {
             return respond(commit, context);
         }
         let group = groups.entry(id.clone()).or_default();
-        if committer.producer.is_none() && group.state() != GroupState::Empty {
-            renew(&id, group, committer.member, context);
+        if let Some(classic) = group.classic_mut()
+            && committer.producer.is_none()
+            && classic.state() != GroupState::Empty
+        {
+            renew(&id, classic, committer.member, context);
         }
         let metadata_max = context.settings.offset_metadata_max;
         let mut records = Vec::new();
@@ -303,16 +304,16 @@ impl GroupCoordinator {
         committer: &OffsetCommitterIdentity<'_>,
         partitions: impl Iterator<Item = (&'a str, i32)>,
     ) -> Result<(), ErrorCode> {
-        if let Some(group) = self.modern.get(id) {
-            return dispatch!(group, it => it.may_commit(committer, partitions, &*self.cluster));
-        }
-        match self.groups.get(id) {
+        match self.groups.get(id).map(|it| &it.protocol) {
             // Consumers without group management commit without an existing group.
             None if committer.producer.is_none() && committer.generation >= 0 => {
                 Err(ErrorCode::IllegalGeneration)
             }
             None => may_commit(&ClassicGroup::default(), committer),
-            Some(group) => may_commit(group, committer),
+            Some(Protocol::Classic(group)) => may_commit(group, committer),
+            Some(Protocol::Modern(group)) => {
+                dispatch!(group, it => it.may_commit(committer, partitions, &*self.cluster))
+            }
         }
     }
 

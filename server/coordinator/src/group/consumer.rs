@@ -29,7 +29,7 @@ use super::cluster::{Cluster, Topic};
 use super::context::GroupEventContext;
 use super::logged_events::RebalanceCause;
 use super::modern::{
-    self, AnyGroup, Group, GroupType, Kind, MEMBERS_MAX, NAMES_MAX, Partition, State, decrement,
+    self, Group, GroupType, Kind, MEMBERS_MAX, ModernGroup, NAMES_MAX, Partition, State, decrement,
     increment,
 };
 use super::request::{
@@ -113,7 +113,21 @@ struct Counts {
 
 impl Kind for Consumer {
     const TYPE: GroupType = GroupType::Consumer;
-    const WRAP: fn(Box<ConsumerGroup>) -> AnyGroup = AnyGroup::Consumer;
+    const WRAP: fn(Box<ConsumerGroup>) -> ModernGroup = ModernGroup::Consumer;
+
+    fn of(group: &ModernGroup) -> Option<&ConsumerGroup> {
+        match group {
+            ModernGroup::Consumer(group) => Some(group),
+            _ => None,
+        }
+    }
+
+    fn of_mut(group: &mut ModernGroup) -> Option<&mut ConsumerGroup> {
+        match group {
+            ModernGroup::Consumer(group) => Some(group),
+            _ => None,
+        }
+    }
 
     fn apply(&mut self, change: Own) {
         match change {

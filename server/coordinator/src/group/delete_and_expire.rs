@@ -14,9 +14,9 @@ use protocol::messages::offset_delete::{
     OffsetDeleteResponseTopic,
 };
 
-use super::classic_group::ClassicGroup;
 use super::context::{GroupEventContext, GroupTimerKey, millis};
-use super::modern::AnyGroup;
+use super::groups::{Group, GroupsById, Protocol, classic, classic_with_id};
+use super::modern::{ModernGroup, dispatch};
 use super::offsets::CommittedOffset;
 use super::pending_write::{
     ActionAfterOffsetTombstoneWrite, OffsetTombstoneWrite, PendingGroupWrite, commit_error,
@@ -25,7 +25,7 @@ use super::record::{self, group_key, offset_key};
 use super::request::GroupCoordinatorResponse;
 use super::retention_extension::extend;
 use super::state::GroupState;
-use super::{GroupActions, GroupCoordinator, GroupsById};
+use super::{GroupActions, GroupCoordinator, existing};
 use crate::state_machine::{CoordinatorRecord, CoordinatorRequestId};
 use crate::time::{
     CoordinatorExpiryVerdict, CoordinatorMonotonicMs, CoordinatorPastEventTime, CoordinatorTime,
@@ -44,6 +44,7 @@ pub(super) enum OffsetRetentionCursor {
 pub(super) const BATCH_BYTES_MAX: usize = 256 << 10;
 
 impl GroupCoordinator {
+    /// Handles DeleteGroups for a classic group. `route` serves it for the others.
     pub(super) fn delete(
         &mut self,
         now: CoordinatorTime,
@@ -52,11 +53,11 @@ impl GroupCoordinator {
         out: &mut GroupActions,
     ) {
         let (groups, mut context) = self.with_context(now, out);
-        let error = match super::entry(groups, id) {
+        let error = match classic_with_id(groups, id) {
             None => ErrorCode::GroupIdNotFound,
             Some((id, group)) => match group.state() {
                 GroupState::Dead => ErrorCode::GroupIdNotFound,
-                GroupState::Empty => return remove_group(&id, group, Some(token), &mut context),
+                GroupState::Empty => return remove_group(groups, &id, Some(token), &mut context),
                 GroupState::PreparingRebalance
                 | GroupState::CompletingRebalance
                 | GroupState::Stable => ErrorCode::NonEmptyGroup,
@@ -73,22 +74,17 @@ impl GroupCoordinator {
         request: &OffsetDeleteRequest<'static>,
         out: &mut GroupActions,
     ) {
-        let modern = self.modern.get(&*request.group_id);
-        let is_share = matches!(modern, Some(AnyGroup::Share(_)));
-        let topics = request.topics.iter();
-        let are_consumed: Vec<_> = topics
-            .map(|it| modern.is_some_and(|group| group.subscribes(&it.name)))
-            .collect();
         let (groups, mut context) = self.with_context(now, out);
-        let found = super::entry(groups, &request.group_id).filter(|_| !is_share);
-        let error = match &found {
+        let found = groups.get_key_value(&*request.group_id);
+        let found = found.filter(|(_, group)| group.shows_offsets());
+        let error = match found.map(|(_, group)| &group.protocol) {
             None => ErrorCode::GroupIdNotFound,
-            Some((_, group)) => match group.state() {
-                GroupState::Dead => ErrorCode::GroupIdNotFound,
-                GroupState::Empty => ErrorCode::None,
-                _ if group.is_of_consumers() => ErrorCode::None,
-                _ => ErrorCode::NonEmptyGroup,
-            },
+            Some(Protocol::Classic(it))
+                if it.state() != GroupState::Empty && !it.is_of_consumers() =>
+            {
+                ErrorCode::NonEmptyGroup
+            }
+            Some(_) => ErrorCode::None,
         };
         let mut response = OffsetDeleteResponse {
             error_code: error.code(),
@@ -98,11 +94,8 @@ impl GroupCoordinator {
             return context.respond(token, GroupCoordinatorResponse::DeleteOffsets(response));
         };
         let mut offsets = Vec::new();
-        for (topic, is_consumed) in request.topics.iter().zip(are_consumed) {
-            let is_subscribed = group
-                .subscribed()
-                .is_none_or(|it| it.contains(&*topic.name));
-            let in_use = is_consumed || group.state() != GroupState::Empty && is_subscribed;
+        for topic in &request.topics {
+            let in_use = group.subscribes(&topic.name);
             let error = match in_use {
                 true => ErrorCode::GroupSubscribedToTopic,
                 false => ErrorCode::None,
@@ -127,7 +120,7 @@ impl GroupCoordinator {
             return context.respond(token, GroupCoordinatorResponse::DeleteOffsets(response));
         }
         let then = ActionAfterOffsetTombstoneWrite::Respond(token, response);
-        write_tombstones(&id, offsets, None, then, &mut context);
+        write_tombstones(id, offsets, None, then, &mut context);
     }
 
     /// Removes the offsets of deleted topics.
@@ -174,10 +167,9 @@ impl GroupCoordinator {
                 let interval_ms = millis(self.settings.offsets_retention_check_interval).max(1);
                 return self.check_retention_at(now.elapsed + interval_ms);
             };
-            let kinds = (&self.groups[&id], self.modern.get(&id));
-            let scan = scan_offsets(kinds, (&topic, partition), left, (now, retention_ms));
             let (groups, mut context) = self.with_context(now, out);
             let group = groups.get_mut(&id).expect("just seen");
+            let scan = scan_offsets(group, (&topic, partition), left, (now, retention_ms));
             extend(&id, group, scan.doubtful, &mut context);
             let then = ActionAfterOffsetTombstoneWrite::Expire;
             match scan.expired.is_empty() {
@@ -210,7 +202,7 @@ impl GroupCoordinator {
     ) {
         let id = removal.group;
         // Other groups stay until the next check, as in Kafka: tools still need a streams group's topology.
-        let may_end = !self.modern.contains_key(&id)
+        let may_end = self.groups.get(&id).and_then(Group::modern).is_none()
             || matches!(removal.then, ActionAfterOffsetTombstoneWrite::Expire);
         if let (Ok(at), Some(group)) = (result, self.groups.get_mut(&id)) {
             for (topic, partition) in &removal.offsets {
@@ -234,7 +226,7 @@ impl GroupCoordinator {
                 if let Some(token) = token {
                     context.respond(token, GroupCoordinatorResponse::Delete(error));
                 }
-                match (result, groups.get_mut(&id)) {
+                match (result, classic(groups, &id)) {
                     (Ok(_), _) => self.drop_group(&id),
                     (Err(_), Some(group)) => group.become_state(GroupState::Empty, now),
                     (Err(_), None) => {}
@@ -242,13 +234,10 @@ impl GroupCoordinator {
                 return;
             }
             ActionAfterOffsetTombstoneWrite::RemoveMore(token, next) => {
-                let group = groups
-                    .get_mut(&id)
-                    .expect("a dead group exists until its offsets are removed");
                 match result {
-                    Ok(_) => remove_from(&id, group, next, token, &mut context),
+                    Ok(_) => remove_from(&id, &groups[&id], next, token, &mut context),
                     Err(error) => {
-                        group.become_state(GroupState::Empty, now);
+                        existing(groups, &id).become_state(GroupState::Empty, now);
                         if let Some(token) = token {
                             context.respond(
                                 token,
@@ -265,58 +254,63 @@ impl GroupCoordinator {
         }
     }
 
-    /// Removes an empty group, with a tombstone if the log has a record of it.
+    /// Removes a group without members and offsets, with tombstones if the log has records of it. A share group stays.
     pub(super) fn remove_if_idle(
         &mut self,
         now: CoordinatorTime,
         id: &Rc<str>,
         out: &mut GroupActions,
     ) {
-        if self.groups.get(id).is_some_and(ClassicGroup::is_idle)
-            && self.expire_modern(now, id, out)
-        {
-            return;
-        }
         let (groups, mut context) = self.with_context(now, out);
-        let Some(group) = groups.get_mut(id).filter(|group| group.is_idle()) else {
+        let Some(group) = groups.get_mut(id).filter(|it| it.offsets.is_empty()) else {
             return;
         };
-        if group.generation > 0 {
-            remove_group(id, group, None, &mut context);
-        } else {
-            self.drop_group(id);
+        match &mut group.protocol {
+            Protocol::Classic(classic) if !classic.is_idle() => {}
+            Protocol::Classic(classic) if classic.generation > 0 => {
+                remove_group(groups, id, None, &mut context);
+            }
+            Protocol::Classic(_) => self.drop_group(id),
+            Protocol::Modern(ModernGroup::Share(_)) => {}
+            Protocol::Modern(modern) => dispatch!(modern, it => {
+                it.end_if_empty();
+                it.flush(&mut context);
+            }),
         }
     }
 
     fn drop_group(&mut self, id: &Rc<str>) {
-        if let Some(group) = self.groups.remove(id) {
+        let Some(Group { offsets, protocol }) = self.groups.remove(id) else {
+            return;
+        };
+        if let Protocol::Classic(group) = protocol {
             for (member, mut alarm) in group.pending {
                 let timer = GroupTimerKey::Pending(id.clone(), member);
                 self.alarms.forget(&mut alarm, timer);
             }
-            for producer in group.offsets.producers() {
-                self.forget_producer(producer, id);
-            }
+        }
+        for producer in offsets.producers() {
+            self.forget_producer(producer, id);
         }
     }
 }
 
-/// Removes a group without members, with all its offsets.
+/// Removes a classic group without members, with all its offsets.
 fn remove_group(
+    groups: &mut GroupsById,
     id: &Rc<str>,
-    group: &mut ClassicGroup,
     token: Option<CoordinatorRequestId>,
     context: &mut GroupEventContext<'_>,
 ) {
-    group.become_state(GroupState::Dead, context.now);
-    remove_from(id, group, (String::new(), i32::MIN), token, context);
+    existing(groups, id).become_state(GroupState::Dead, context.now);
+    remove_from(id, &groups[id], (String::new(), i32::MIN), token, context);
 }
 
 /// Removes a limited number of a dead group's offsets, starting at a partition. Continues after
 /// other requests were served, and finally removes the group.
 fn remove_from(
     id: &Rc<str>,
-    group: &ClassicGroup,
+    group: &Group,
     (topic, partition): (String, i32),
     token: Option<CoordinatorRequestId>,
     context: &mut GroupEventContext<'_>,
@@ -329,7 +323,8 @@ fn remove_from(
     }
     // A group without generations has no record in the log. A tombstone is appended anyway, since
     // the group is removed when an append has finished.
-    let last = (group.generation > 0 || offsets.is_empty()).then(|| group_key(id));
+    let has_record = group.classic().is_some_and(|it| it.generation > 0);
+    let last = (has_record || offsets.is_empty()).then(|| group_key(id));
     let then = ActionAfterOffsetTombstoneWrite::RemoveGroup(token);
     write_tombstones(id, offsets, last, then, context);
 }
@@ -401,22 +396,23 @@ struct OffsetExpiryScanResult {
 
 /// Checks up to `steps_max` offsets of a group for expiry, starting at a partition.
 fn scan_offsets(
-    (group, modern): (&ClassicGroup, Option<&AnyGroup>),
+    group: &Group,
     (topic, partition): (&str, i32),
     steps_max: usize,
     (now, retention_ms): (CoordinatorTime, i64),
 ) -> OffsetExpiryScanResult {
     let mut scan = OffsetExpiryScanResult::default();
-    let since_empty = match (&group.protocol_type, group.state()) {
-        (Some(_), GroupState::Empty) => group.state_since,
-        (Some(_), GroupState::Stable) if group.subscribed().is_some() => None,
-        (None, _) => None,
-        (Some(_), _) => return scan,
+    let since_empty = match group.classic().filter(|it| it.protocol_type.is_some()) {
+        None => None,
+        Some(it) if it.state() == GroupState::Empty => it.state_since,
+        Some(it) if it.state() == GroupState::Stable && it.subscribed().is_some() => None,
+        Some(_) => return scan,
     };
-    let is_stable = group.state() == GroupState::Stable;
-    let in_use = |topic: &str| {
-        modern.is_some_and(|it| it.subscribes(topic))
-            || is_stable && group.subscribed().is_some_and(|it| it.contains(topic))
+    let in_use = |topic: &str| match &group.protocol {
+        Protocol::Classic(it) => {
+            it.state() == GroupState::Stable && it.subscribed().is_some_and(|it| it.contains(topic))
+        }
+        Protocol::Modern(it) => it.subscribes(topic),
     };
     for (topic, partition, committed) in group.offsets.all_from(topic, partition) {
         if scan.steps == steps_max {

@@ -6,6 +6,7 @@ use protocol::error::ErrorCode;
 use protocol::messages::describe_groups::{DescribedGroup, DescribedGroupMember};
 use protocol::messages::list_groups::ListedGroup;
 
+use super::groups::{Group, Protocol};
 use super::request::{ListGroupsFilter, error_message};
 use super::state::GroupState;
 use super::{GroupCoordinator, State};
@@ -26,29 +27,27 @@ impl GroupCoordinator {
         let wanted = |names: &[String], name: &str| {
             names.is_empty() || names.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
         };
-        let of_type = wanted(&filter.types, CLASSIC);
         page_of(&self.groups, after, |id, group| {
-            if let Some(group) = self.modern.get(id) {
-                let (kind, state) = (group.group_type().name(), group.state().name());
-                // Kafka's filter knows this state only in the second spelling.
-                let has_state = wanted(&filter.states, state)
-                    || state == State::NotReady.name() && wanted(&filter.states, "not_ready");
-                let passes = wanted(&filter.types, kind) && has_state;
-                return passes.then(|| ListedGroup {
-                    group_id: Cow::Owned(id.to_owned()),
-                    protocol_type: Cow::Borrowed(kind),
-                    group_state: Cow::Borrowed(state),
-                    group_type: Cow::Borrowed(kind),
-                });
-            }
-            let state = group.state();
-            let passes =
-                of_type && state != GroupState::Dead && wanted(&filter.states, state.name());
+            let (kind, state, protocol_type) = match &group.protocol {
+                Protocol::Classic(it) => (
+                    CLASSIC,
+                    it.state().name(),
+                    it.protocol_type.as_deref().unwrap_or_default(),
+                ),
+                Protocol::Modern(it) => {
+                    let kind = it.group_type().name();
+                    (kind, it.state().name(), kind)
+                }
+            };
+            // Kafka's filter knows this state only in the second spelling.
+            let has_state = wanted(&filter.states, state)
+                || state == State::NotReady.name() && wanted(&filter.states, "not_ready");
+            let passes = !group.is_dead() && wanted(&filter.types, kind) && has_state;
             passes.then(|| ListedGroup {
                 group_id: Cow::Owned(id.to_owned()),
-                protocol_type: group.protocol_type.clone().unwrap_or_default().into(),
-                group_state: Cow::Borrowed(state.name()),
-                group_type: Cow::Borrowed(CLASSIC),
+                protocol_type: Cow::Owned(protocol_type.to_owned()),
+                group_state: Cow::Borrowed(state),
+                group_type: Cow::Borrowed(kind),
             })
         })
     }
@@ -63,13 +62,9 @@ impl GroupCoordinator {
             authorized_operations: OPERATIONS_NOT_ASKED,
             ..Default::default()
         };
-        let is_other = self.modern.contains_key(id);
-        let Some(group) = self.groups.get(id).filter(|_| !is_other) else {
-            let cause = if is_other {
-                "is not a classic group"
-            } else {
-                "not found"
-            };
+        let known = self.groups.get(id);
+        let Some(group) = known.and_then(Group::classic) else {
+            let cause = known.map_or("not found", |_| "is not a classic group");
             described.error_message = Some(error_message(format!("Group {id} {cause}.")));
             return described;
         };

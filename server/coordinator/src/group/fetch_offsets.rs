@@ -9,10 +9,10 @@ use protocol::messages::offset_fetch::{
 };
 
 use super::GroupCoordinator;
+use super::groups::Group;
 use super::modern::dispatch;
 use super::offsets::{CommittedOffset, GroupOffsets};
 use super::request::SingleGroupOffsetFetchRequest;
-use super::state::GroupState;
 
 const NO_OFFSET: i64 = -1;
 
@@ -21,10 +21,10 @@ impl GroupCoordinator {
         &self,
         request: &SingleGroupOffsetFetchRequest,
     ) -> OffsetFetchResponseGroup<'static> {
-        let modern = self.modern.get(&*request.group);
+        let group = self.groups.get(&*request.group);
         let (member, epoch) = (request.member.as_deref(), request.member_epoch);
-        if let Some(Err(error)) =
-            modern.map(|group| dispatch!(group, it => it.may_fetch(member, epoch)))
+        if let Some(modern) = group.and_then(Group::modern)
+            && let Err(error) = dispatch!(modern, it => it.may_fetch(member, epoch))
         {
             return OffsetFetchResponseGroup {
                 group_id: Cow::Owned(request.group.clone()),
@@ -32,9 +32,7 @@ impl GroupCoordinator {
                 error_code: error.code(),
             };
         }
-        let group = self.groups.get(&*request.group);
-        let group = group.filter(|group| group.state() != GroupState::Dead);
-        let offsets = group.map(|group| &group.offsets);
+        let offsets = group.filter(|it| !it.is_dead()).map(|it| &it.offsets);
         let topics = match &request.topics {
             Some(topics) => {
                 let topics = topics.iter().filter(|it| !it.partition_indexes.is_empty());

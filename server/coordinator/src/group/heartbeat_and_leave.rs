@@ -10,6 +10,7 @@ use protocol::messages::leave_group::{
 
 use super::classic_group::ClassicGroup;
 use super::context::GroupEventContext;
+use super::groups::classic_with_id;
 use super::join::{validate_generation, validate_member};
 use super::logged_events::RebalanceCauseKind;
 use super::rebalance::{complete_if_all_joined, leave};
@@ -27,7 +28,7 @@ impl GroupCoordinator {
         out: &mut GroupActions,
     ) -> ErrorCode {
         let (groups, mut context) = self.with_context(now, out);
-        let Some((id, group)) = super::entry(groups, &request.group_id) else {
+        let Some((id, group)) = classic_with_id(groups, &request.group_id) else {
             return ErrorCode::UnknownMemberId;
         };
         let (member, instance) = (&request.member_id, request.group_instance_id.as_deref());
@@ -52,7 +53,7 @@ impl GroupCoordinator {
         out: &mut GroupActions,
     ) {
         let (groups, mut context) = self.with_context(now, out);
-        let mut found = super::entry(groups, &request.group_id);
+        let mut found = classic_with_id(groups, &request.group_id);
         if matches!(&found, Some((_, group)) if group.state() == GroupState::Dead) {
             let response = LeaveGroupResponse {
                 error_code: ErrorCode::CoordinatorNotAvailable.code(),

@@ -9,6 +9,7 @@ use protocol::messages::join_group::JoinGroupRequest;
 
 use super::classic_group::ClassicGroup;
 use super::context::{GroupEventContext, GroupTimerKey, millis};
+use super::groups::classic;
 use super::logged_events::{RebalanceCause, RebalanceCauseKind, RebalanceEvent};
 use super::member::GroupMember;
 use super::pending_write::{PendingGroupWrite, StaticMemberRejoinWrite, generation_error};
@@ -77,7 +78,7 @@ impl GroupCoordinator {
         if member_id.is_empty() {
             groups.entry(id.clone()).or_default();
         }
-        let Some(group) = groups.get_mut(&id) else {
+        let Some(group) = classic(groups, &id) else {
             return context.reject_join(token, &member_id, ErrorCode::UnknownMemberId);
         };
         if !has_room(group, &member_id, context.settings.members_max) {
@@ -101,7 +102,7 @@ impl GroupCoordinator {
         out: &mut GroupActions,
     ) {
         let (groups, mut context) = self.with_context(now, out);
-        let Some(group) = groups.get_mut(&change.group) else {
+        let Some(group) = classic(groups, &change.group) else {
             return;
         };
         let member = group.member(&change.member);

@@ -4,8 +4,7 @@
 //! A [`Kind`] adds what its members say and how their targets are computed. `lifecycle` creates, loads and ends groups,
 //! `membership` removes members, `targets` runs the assignor, and `writes` stores the changes before their responses are sent.
 //!
-//! Invariants: what the log has changes only in [`Group::apply`], which also replays it. The offsets are in the group's entry
-//! among the classic groups, which exists as long as this one and has no members.
+//! Invariant: what the log has changes only in [`Group::apply`], which also replays it.
 
 mod lifecycle;
 mod member;
@@ -19,7 +18,6 @@ pub mod testing;
 mod too_large;
 mod writes;
 
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -64,7 +62,11 @@ pub type Partition = (Uuid, i32);
 /// What differs between the types of groups. A value is the part of a group's state that only its type has.
 pub(super) trait Kind: Records + Default + 'static {
     const TYPE: GroupType;
-    const WRAP: fn(Box<Group<Self>>) -> AnyGroup;
+    const WRAP: fn(Box<Group<Self>>) -> ModernGroup;
+
+    /// The group, if it has this type.
+    fn of(group: &ModernGroup) -> Option<&Group<Self>>;
+    fn of_mut(group: &mut ModernGroup) -> Option<&mut Group<Self>>;
 
     /// Applies a record that only this type has.
     fn apply(&mut self, change: Self::Own);
@@ -164,33 +166,25 @@ pub(super) struct Group<K: Kind> {
 }
 
 /// A group of any of the three types.
-pub(super) enum AnyGroup {
+pub(super) enum ModernGroup {
     Consumer(Box<Group<Consumer>>),
     Share(Box<Group<Share>>),
     Streams(Box<Group<Streams>>),
 }
 
-/// Evaluates an expression with the [`Group`] in an [`AnyGroup`].
+/// Evaluates an expression with the [`Group`] in a [`ModernGroup`].
 macro_rules! dispatch {
     ($any:expr, $group:ident => $body:expr) => {
         match $any {
-            $crate::group::modern::AnyGroup::Consumer($group) => $body,
-            $crate::group::modern::AnyGroup::Share($group) => $body,
-            $crate::group::modern::AnyGroup::Streams($group) => $body,
+            $crate::group::modern::ModernGroup::Consumer($group) => $body,
+            $crate::group::modern::ModernGroup::Share($group) => $body,
+            $crate::group::modern::ModernGroup::Streams($group) => $body,
         }
     };
 }
 pub(super) use dispatch;
 
-impl AnyGroup {
-    pub fn of_kind_mut<K: Kind>(&mut self) -> Option<&mut Group<K>> {
-        dispatch!(self, it => (&mut **it as &mut dyn Any).downcast_mut())
-    }
-
-    pub fn of_kind<K: Kind>(&self) -> Option<&Group<K>> {
-        dispatch!(self, it => (&**it as &dyn Any).downcast_ref())
-    }
-
+impl ModernGroup {
     pub fn group_type(&self) -> GroupType {
         match self {
             Self::Consumer(_) => GroupType::Consumer,

@@ -8,8 +8,11 @@ use protocol::ids::{Offset, ProducerId};
 use protocol::records::group::{GroupMetadataValue, MemberMetadata};
 
 use super::classic_group::ClassicGroup;
+use super::context::GroupEventContext;
+use super::groups::Protocol;
 use super::logged_events::RebalanceCauseKind;
 use super::member::GroupMember;
+use super::modern::dispatch;
 use super::rebalance::prepare;
 use super::record::{self, GroupRecordKey};
 use super::state::GroupState;
@@ -47,7 +50,7 @@ impl GroupCoordinator {
                 }
             }
             GroupRecordKey::Group(key) => {
-                let mut group = match value {
+                let group = match value {
                     None => ClassicGroup::default(),
                     Some(value) => {
                         let (value, version) = record::decode_group(value)?;
@@ -55,10 +58,7 @@ impl GroupCoordinator {
                     }
                 };
                 // As in Kafka, this record replaces a group of any kind.
-                self.modern.remove(&*key.group);
-                let known = self.groups.entry((&*key.group).into()).or_default();
-                group.offsets = std::mem::take(&mut known.offsets);
-                *known = group;
+                self.set_protocol((&*key.group).into(), Protocol::Classic(Box::new(group)));
             }
         }
         Ok(())
@@ -80,24 +80,29 @@ impl GroupCoordinator {
 
     /// Starts the members' sessions after the replay.
     pub(super) fn begin(&mut self, now: CoordinatorTime, out: &mut GroupActions) {
-        let has_record =
-            |id: &str, group: &ClassicGroup| group.generation > 0 || self.modern.contains_key(id);
-        self.groups
-            .retain(|id, group| has_record(id, group) || !group.is_idle());
-        self.begin_modern(now, out);
         let (groups, mut context) = self.with_context(now, out);
-        for (id, group) in groups.iter_mut() {
-            for member in group.member_ids() {
-                let state = group.existing_mut(&member);
-                context.renew_session(id, &member, state);
-            }
-            if group.state() == GroupState::Stable && group.len() > context.settings.members_max {
-                let leader = group.leader.as_deref().unwrap_or_default();
-                let cause = RebalanceCauseKind::TooManyMembers.by(leader);
-                prepare(id, group, cause, &mut context);
+        groups.retain(|_, group| {
+            let is_unused = |it: &ClassicGroup| it.generation <= 0 && it.is_idle();
+            !(group.offsets.is_empty() && group.classic().is_some_and(is_unused))
+        });
+        for (id, group) in groups {
+            match &mut group.protocol {
+                Protocol::Classic(classic) => begin_classic(id, classic, &mut context),
+                Protocol::Modern(modern) => dispatch!(modern, it => it.begin(&mut context)),
             }
         }
         self.check_retention_at(now.elapsed);
+    }
+}
+
+fn begin_classic(id: &Rc<str>, group: &mut ClassicGroup, context: &mut GroupEventContext<'_>) {
+    for member in group.member_ids() {
+        context.renew_session(id, &member, group.existing_mut(&member));
+    }
+    if group.state() == GroupState::Stable && group.len() > context.settings.members_max {
+        let leader = group.leader.as_deref().unwrap_or_default();
+        let cause = RebalanceCauseKind::TooManyMembers.by(leader);
+        prepare(id, group, cause, context);
     }
 }
 

@@ -10,9 +10,9 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 
 use super::GroupCoordinator;
-use super::classic_group::ClassicGroup;
 use super::context::{GroupEventContext, millis};
 use super::delete_and_expire::BATCH_BYTES_MAX;
+use super::groups::Group;
 use super::offsets::CommittedOffset;
 use super::pending_write::{OffsetRetentionExtensionWrite, PendingGroupWrite};
 use super::record;
@@ -23,7 +23,7 @@ use crate::time::CoordinatorPastEventTime;
 /// transaction may replace: its value is before this record in the log, and would be lost.
 pub(super) fn extend(
     id: &Rc<str>,
-    group: &mut ClassicGroup,
+    group: &mut Group,
     offsets: Vec<(String, i32)>,
     context: &mut GroupEventContext<'_>,
 ) {

@@ -22,7 +22,7 @@ use protocol::error::ErrorCode;
 
 use super::context::GroupEventContext;
 use super::logged_events::RebalanceCause;
-use super::modern::{AnyGroup, Group, GroupType, Kind, State, decrement, increment};
+use super::modern::{Group, GroupType, Kind, ModernGroup, State, decrement, increment};
 use super::request::GroupCoordinatorRequest as Request;
 pub use describe::TopicPartitions;
 use operation::{Backoff, Operation};
@@ -74,7 +74,21 @@ pub(super) struct Subscription {
 
 impl Kind for Share {
     const TYPE: GroupType = GroupType::Share;
-    const WRAP: fn(Box<ShareGroup>) -> AnyGroup = AnyGroup::Share;
+    const WRAP: fn(Box<ShareGroup>) -> ModernGroup = ModernGroup::Share;
+
+    fn of(group: &ModernGroup) -> Option<&ShareGroup> {
+        match group {
+            ModernGroup::Share(group) => Some(group),
+            _ => None,
+        }
+    }
+
+    fn of_mut(group: &mut ModernGroup) -> Option<&mut ShareGroup> {
+        match group {
+            ModernGroup::Share(group) => Some(group),
+            _ => None,
+        }
+    }
 
     fn apply(&mut self, partitions: Option<Partitions>) {
         self.partitions = partitions.unwrap_or_default();

@@ -24,7 +24,7 @@ use protocol::records::group::StreamsGroupMemberMetadataValue;
 use super::cluster::Cluster;
 use super::context::GroupEventContext;
 use super::logged_events::RebalanceCause;
-use super::modern::{AnyGroup, Current, Group, GroupType, Kind, State, by_topic};
+use super::modern::{Current, Group, GroupType, Kind, ModernGroup, State, by_topic};
 use crate::time::CoordinatorMonotonicMs;
 pub use heartbeat::{HeartbeatOutcome, StatusCode};
 use layout::Layout;
@@ -96,7 +96,21 @@ impl Streams {
 
 impl Kind for Streams {
     const TYPE: GroupType = GroupType::Streams;
-    const WRAP: fn(Box<StreamsGroup>) -> AnyGroup = AnyGroup::Streams;
+    const WRAP: fn(Box<StreamsGroup>) -> ModernGroup = ModernGroup::Streams;
+
+    fn of(group: &ModernGroup) -> Option<&StreamsGroup> {
+        match group {
+            ModernGroup::Streams(group) => Some(group),
+            _ => None,
+        }
+    }
+
+    fn of_mut(group: &mut ModernGroup) -> Option<&mut StreamsGroup> {
+        match group {
+            ModernGroup::Streams(group) => Some(group),
+            _ => None,
+        }
+    }
 
     fn apply(&mut self, topology: Option<Topology>) {
         (self.topology, self.layout) = (topology, None);

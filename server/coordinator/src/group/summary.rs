@@ -6,8 +6,8 @@ use std::ops::Bound;
 use protocol::ids::{Offset, PartitionIndex};
 
 use super::GroupCoordinator;
-use super::classic_group::ClassicGroup;
-use super::modern::{AnyGroup, GroupType, State};
+use super::groups::{Group, Protocol};
+use super::modern::{GroupType, State};
 use super::state::GroupState;
 
 /// The work of one step, in copied offsets.
@@ -84,20 +84,24 @@ impl GroupCoordinator {
             Bound::Unbounded,
         );
         for (id, group) in self.groups.range::<str, _>(rest) {
-            let modern = self.modern.get(id);
-            match modern {
-                Some(it) => out.modern_by_state[it.group_type() as usize][it.state() as usize] += 1,
-                None => out.by_state[group.state() as usize] += 1,
-            }
-            work += modern.map_or(0, |it| it.len());
+            let members = match &group.protocol {
+                Protocol::Classic(it) => {
+                    out.by_state[it.state() as usize] += 1;
+                    it.len()
+                }
+                Protocol::Modern(it) => {
+                    out.modern_by_state[it.group_type() as usize][it.state() as usize] += 1;
+                    work += it.len(); // Its state follows from all members.
+                    it.len()
+                }
+            };
             work += WORK_OF_NAME;
             let mut next_offset = None;
-            let is_share = matches!(modern, Some(AnyGroup::Share(_)));
-            if out.groups.len() < groups_max && !is_share && group.state() != GroupState::Dead {
+            if out.groups.len() < groups_max && group.shows_offsets() {
                 work += id.len() / BYTES_PER_WORK;
                 let mut summary = GroupMemberCountAndOffsets {
                     id: id.to_string(),
-                    members: modern.map_or(group.len(), |it| it.len()),
+                    members,
                     topics: Vec::new(),
                 };
                 next_offset = copy_offsets(group, ("", i32::MIN), &mut summary, &mut work);
@@ -114,7 +118,7 @@ impl GroupCoordinator {
 
 /// Returns the first offset that was not copied.
 fn copy_offsets(
-    group: &ClassicGroup,
+    group: &Group,
     (first_topic, first_partition): (&str, i32),
     summary: &mut GroupMemberCountAndOffsets,
     work: &mut usize,
@@ -166,7 +170,7 @@ mod tests {
             streams_members_max: usize::MAX,
         });
         for (n, partitions) in partitions_of_groups.iter().enumerate() {
-            let mut group = ClassicGroup::default();
+            let mut group = Group::default();
             for (topic, partition) in (0..*partitions).flat_map(|it| [("a", it), ("b", it)]) {
                 let committed = CommittedOffset {
                     offset: Offset(partition.into()),

@@ -8,6 +8,7 @@ use protocol::error::ErrorCode;
 use protocol::messages::sync_group::SyncGroupRequest;
 
 use super::classic_group::ClassicGroup;
+use super::groups::{classic, classic_with_id};
 use super::join::validate_generation;
 use super::logged_events::{RebalanceCauseKind, RebalanceEvent};
 use super::pending_write::{GroupAssignmentWrite, PendingGroupWrite, generation_error};
@@ -27,7 +28,7 @@ impl GroupCoordinator {
         out: &mut GroupActions,
     ) {
         let (groups, mut context) = self.with_context(now, out);
-        let Some((id, group)) = super::entry(groups, &request.group_id) else {
+        let Some((id, group)) = classic_with_id(groups, &request.group_id) else {
             return context.reject_sync(token, ErrorCode::UnknownMemberId);
         };
         if let Err(error) = validate(group, &request) {
@@ -80,7 +81,7 @@ impl GroupCoordinator {
     ) {
         let (groups, mut context) = self.with_context(now, out);
         let id = assignment.group;
-        let Some(group) = groups.get_mut(&id) else {
+        let Some(group) = classic(groups, &id) else {
             return;
         };
         // Another rebalance may have started meanwhile.

@@ -9,11 +9,12 @@ use protocol::error::ErrorCode;
 
 use super::record::Decoded;
 use super::{
-    AnyGroup, Change, Consumer, Group, GroupType, Kind, Request, Response, Share, Streams, Timer,
-    dispatch,
+    Change, Consumer, Group, GroupType, Kind, ModernGroup, Request, Response, Share, Streams,
+    Timer, dispatch,
 };
 use crate::group::classic_group::ClassicGroup;
 use crate::group::context::GroupEventContext;
+use crate::group::groups::{Protocol, modern};
 use crate::group::logged_events::{RebalanceCause, RebalanceEvent};
 use crate::group::rebalance::prepare;
 use crate::group::record::{group_key, tombstone};
@@ -43,8 +44,10 @@ impl GroupCoordinator {
         let Some((id, change)) = Change::<K>::decode(key, value)? else {
             return Ok(false);
         };
-        match self.modern.get_mut(&id).and_then(AnyGroup::of_kind_mut) {
-            Some(_) if matches!(change, Change::Epoch(None)) => drop(self.modern.remove(&id)),
+        match modern(&mut self.groups, &id).and_then(K::of_mut) {
+            Some(_) if matches!(change, Change::Epoch(None)) => {
+                self.set_protocol(id, Protocol::default())
+            }
             Some(group) => group.apply(change),
             None if value.is_some() => {
                 let mut group = Group::new(id);
@@ -56,13 +59,6 @@ impl GroupCoordinator {
         Ok(true)
     }
 
-    pub(in crate::group) fn begin_modern(&mut self, now: CoordinatorTime, out: &mut GroupActions) {
-        let (_, modern, mut context) = self.split(now, out);
-        for group in modern.values_mut() {
-            dispatch!(group, it => it.begin(&mut context));
-        }
-    }
-
     pub(in crate::group) fn on_modern_alarm(
         &mut self,
         now: CoordinatorTime,
@@ -70,8 +66,8 @@ impl GroupCoordinator {
         timer: &Timer,
         out: &mut GroupActions,
     ) {
-        let (_, modern, mut context) = self.split(now, out);
-        dispatch!(modern.get_mut(id).expect("an existing group"), it => {
+        let (groups, mut context) = self.with_context(now, out);
+        dispatch!(modern(groups, id).expect("an existing group"), it => {
             it.on_alarm(timer, &mut context);
             it.flush(&mut context);
         });
@@ -86,12 +82,12 @@ impl GroupCoordinator {
         request: Request,
         out: &mut GroupActions,
     ) -> Option<Request> {
-        let (_, modern, mut context) = self.split(now, out);
-        let Some(group) = request.membership_group().and_then(|id| modern.get_mut(id)) else {
+        let (groups, mut context) = self.with_context(now, out);
+        let Some(group) = request.membership_group().and_then(|id| modern(groups, id)) else {
             return Some(request);
         };
         let rest = match group {
-            AnyGroup::Share(it)
+            ModernGroup::Share(it)
                 if matches!(request, Request::Delete(_))
                     && it.len() == 0
                     && !it.defers(&request) =>
@@ -107,25 +103,6 @@ impl GroupCoordinator {
         rest
     }
 
-    /// Ends a group without members, unless it is a share group. Returns whether `id` is not classic.
-    pub(in crate::group) fn expire_modern(
-        &mut self,
-        now: CoordinatorTime,
-        id: &str,
-        out: &mut GroupActions,
-    ) -> bool {
-        let (_, modern, mut context) = self.split(now, out);
-        match modern.get_mut(id) {
-            None => return false,
-            Some(AnyGroup::Share(_)) => {}
-            Some(group) => dispatch!(group, it => {
-                it.end_if_empty();
-                it.flush(&mut context);
-            }),
-        }
-        true
-    }
-
     /// Creates the group unless it exists. `convert` takes over a classic group of its name, or refuses to.
     pub(in crate::group) fn create<K: Kind>(
         &mut self,
@@ -138,32 +115,34 @@ impl GroupCoordinator {
             &mut GroupEventContext<'_>,
         ) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
-        if self.modern.contains_key(id) {
-            return self.find::<K>(id).map(drop);
-        }
         let (groups, mut context) = self.with_context(now, out);
-        let (mut group, classic) = (Group::<K>::new(id.into()), groups.get_mut(id));
-        // Kafka's replay takes even deleted offsets for a classic group, and then fails at a share group's record.
-        if classic.is_some() || K::TYPE == GroupType::Share {
-            group.writes.queue(tombstone(group_key(id)));
-        }
-        match classic {
-            None => {}
-            Some(classic) if classic.state() == GroupState::Dead => {
+        let known = groups.get_mut(id);
+        let replaced = match known.map(|it| (&mut it.protocol, &it.offsets)) {
+            None => None,
+            Some((Protocol::Modern(_), _)) => return self.find::<K>(id).map(drop),
+            Some((Protocol::Classic(classic), _)) if classic.state() == GroupState::Dead => {
                 let message = format!("Group {id} is being deleted.");
                 return Err(Refusal(ErrorCode::CoordinatorNotAvailable, message));
             }
-            Some(classic) => convert(&mut group, classic, &mut context)?,
+            Some((_, offsets)) if K::TYPE == GroupType::Share && !offsets.is_empty() => {
+                return Err(Group::<K>::other_type(id));
+            }
+            Some((Protocol::Classic(classic), _)) => Some(classic),
+        };
+        let mut group = Group::<K>::new(id.into());
+        // Kafka's replay takes even deleted offsets for a classic group, and then fails at a share group's record.
+        if replaced.is_some() || K::TYPE == GroupType::Share {
+            group.writes.queue(tombstone(group_key(id)));
+        }
+        if let Some(classic) = replaced {
+            convert(&mut group, classic, &mut context)?;
         }
         self.install(group);
         Ok(())
     }
 
-    /// The group replaces a classic one of its name, whose offsets stay.
     fn install<K: Kind>(&mut self, group: Box<Group<K>>) {
-        let entry = self.groups.entry(group.id.clone()).or_default();
-        entry.offsets = std::mem::take(entry).offsets;
-        self.modern.insert(group.id.clone(), K::WRAP(group));
+        self.set_protocol(group.id.clone(), Protocol::Modern(K::WRAP(group)));
     }
 
     /// Calls `change` with an existing group, and then appends its records.
@@ -174,8 +153,8 @@ impl GroupCoordinator {
         out: &mut GroupActions,
         change: impl FnOnce(&mut Group<K>, &mut GroupEventContext<'_>) -> T,
     ) -> T {
-        let (_, modern, mut context) = self.split(now, out);
-        let group = modern.get_mut(id).and_then(AnyGroup::of_kind_mut);
+        let (groups, mut context) = self.with_context(now, out);
+        let group = modern(groups, id).and_then(K::of_mut);
         let group = group.expect("an existing group");
         let result = change(group, &mut context);
         group.flush(&mut context);
@@ -216,16 +195,14 @@ impl GroupCoordinator {
         deferred: Vec<(CoordinatorRequestId, Request)>,
         out: &mut GroupActions,
     ) {
-        let (groups, mut context) = self.with_context(now, out);
-        let group = groups.get_mut(id).expect("it has the offsets");
-        successor.offsets = std::mem::take(&mut group.offsets);
-        *group = successor;
-        for member in group.member_ids() {
-            context.renew_session(id, &member, group.existing_mut(&member));
+        let (_, mut context) = self.with_context(now, out);
+        for member in successor.member_ids() {
+            context.renew_session(id, &member, successor.existing_mut(&member));
         }
         if let Some(cause) = cause {
-            prepare(id, group, cause, &mut context);
+            prepare(id, &mut successor, cause, &mut context);
         }
+        self.set_protocol(id.clone(), Protocol::Classic(Box::new(successor)));
         for (token, request) in deferred {
             self.on_request(now, token, request, out);
         }
@@ -233,11 +210,10 @@ impl GroupCoordinator {
     }
 
     pub(in crate::group) fn find<K: Kind>(&self, id: &str) -> Result<&Group<K>, Refusal> {
-        let group = self.modern.get(id).and_then(AnyGroup::of_kind);
-        group.ok_or_else(|| match self.groups.contains_key(id) {
-            true => Group::<K>::other_type(id),
-            false => Refusal(ErrorCode::GroupIdNotFound, format!("Group {id} not found.")),
-        })
+        let not_found = || Refusal(ErrorCode::GroupIdNotFound, format!("Group {id} not found."));
+        let group = self.groups.get(id).ok_or_else(not_found)?;
+        let group = group.modern().and_then(K::of);
+        group.ok_or_else(|| Group::<K>::other_type(id))
     }
 }
 

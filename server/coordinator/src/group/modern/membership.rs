@@ -50,7 +50,7 @@ pub fn is_blank(text: &str) -> bool {
 
 impl<K: Kind> Group<K> {
     /// Starts the sessions after the replay. The log does not say which members were sent their revocations.
-    pub(super) fn begin(&mut self, context: &mut GroupEventContext<'_>) {
+    pub fn begin(&mut self, context: &mut GroupEventContext<'_>) {
         for member in self.members.keys().cloned().collect::<Vec<_>>() {
             self.renew_session(&member, context);
             self.expect_revocation(&member);

@@ -11,6 +11,7 @@ use std::rc::Rc;
 
 use super::{Change, Group, JOIN, Kind, dispatch};
 use crate::group::context::GroupEventContext;
+use crate::group::groups::modern;
 use crate::group::{Effect, GroupActions, GroupCoordinator};
 use crate::state_machine::CoordinatorAction;
 use crate::time::{CoordinatorPastEventTime, CoordinatorTime};
@@ -50,8 +51,8 @@ impl GroupCoordinator {
         targets: Targets,
         out: &mut GroupActions,
     ) {
-        let (_, modern, mut context) = self.split(now, out);
-        if let Some(group) = modern.get_mut(id) {
+        let (groups, mut context) = self.with_context(now, out);
+        if let Some(group) = modern(groups, id) {
             dispatch!(group, it => it.finish_computation(id, targets, &mut context));
         }
     }

@@ -271,6 +271,10 @@ impl<K: Checked> Harness<K> {
         self.groups.find(GROUP).unwrap()
     }
 
+    pub fn is_classic(&self) -> bool {
+        self.groups.groups[GROUP].classic().is_some()
+    }
+
     /// Another coordinator takes over the log.
     pub fn reload(&mut self) {
         while self.finish(Err(ErrorCode::NotLeaderOrFollower)) {}

@@ -14,6 +14,7 @@ use super::{Change, Group, Kind, Successor, dispatch};
 use crate::group::cluster::Cluster;
 use crate::group::context::{GroupEventContext, GroupTimerKey};
 use crate::group::deadlines::GroupTimerDeadline;
+use crate::group::groups::modern;
 use crate::group::logged_events::{GroupRebalanceLogMessage, RebalanceEvent};
 use crate::group::pending_write::PendingGroupWrite;
 use crate::group::record::BATCH_OVERHEAD_BYTES;
@@ -310,15 +311,12 @@ impl GroupCoordinator {
         result: Result<(), ErrorCode>,
         out: &mut GroupActions,
     ) {
-        let (_, modern, mut context) = self.split(now, out);
-        let group = modern
-            .get_mut(id)
-            .expect("it exists until its records are stored");
+        let (groups, mut context) = self.with_context(now, out);
+        let group = modern(groups, id).expect("it exists until its records are stored");
         let (is_stored, writes) =
             dispatch!(group, it => (it.finish_write(result, &mut context), &mut it.writes));
         if let Some(successor) = writes.successor.take_if(|_| is_stored) {
             let deferred = std::mem::take(&mut writes.deferred);
-            modern.remove(id);
             self.succeed(now, id, successor, deferred, out);
         }
     }

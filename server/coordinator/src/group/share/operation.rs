@@ -13,8 +13,9 @@ use protocol::ids::{Offset, Uuid};
 use super::partitions::{Additions, Partitions};
 use super::{PARTITIONS_MAX, Request, Share, ShareGroup};
 use crate::group::context::GroupEventContext;
+use crate::group::groups::GroupsById;
 use crate::group::logged_events::{RebalanceCauseKind, RebalanceEvent};
-use crate::group::modern::{AnyGroup, Change, Partition, by_topic};
+use crate::group::modern::{Change, Kind, Partition, by_topic};
 use crate::group::request::{GroupCoordinatorResponse as Response, Refusal};
 use crate::group::{Effect, GroupActions, GroupCoordinator};
 use crate::state_machine::{CoordinatorAction, CoordinatorRequestId, CoordinatorStateMachine};
@@ -149,12 +150,9 @@ impl GroupCoordinator {
         names: &[String],
         out: &mut GroupActions,
     ) {
-        let (names, (_, modern, mut context)) =
-            (names.iter().collect::<HashSet<_>>(), self.split(now, out));
-        for group in modern
-            .values_mut()
-            .filter_map(AnyGroup::of_kind_mut::<Share>)
-        {
+        let names: HashSet<_> = names.iter().collect();
+        let (groups, mut context) = self.with_context(now, out);
+        for group in share_groups(groups) {
             let is_affected = group
                 .kind
                 .partitions
@@ -174,11 +172,8 @@ impl GroupCoordinator {
 
     /// Completes the requests that wait for the share coordinators.
     pub(in crate::group) fn unload_share_groups(&mut self, out: &mut GroupActions) {
-        let (_, modern, mut context) = self.split(CoordinatorTime::default(), out);
-        for group in modern
-            .values_mut()
-            .filter_map(AnyGroup::of_kind_mut::<Share>)
-        {
+        let (groups, mut context) = self.with_context(CoordinatorTime::default(), out);
+        for group in share_groups(groups) {
             if let Some(operation) = group.kind.operation.take() {
                 operation.fail(ErrorCode::NotCoordinator, &mut context);
             }
@@ -187,6 +182,12 @@ impl GroupCoordinator {
             }
         }
     }
+}
+
+fn share_groups(groups: &mut GroupsById) -> impl Iterator<Item = &mut ShareGroup> {
+    groups
+        .values_mut()
+        .filter_map(|it| Share::of_mut(it.modern_mut()?))
 }
 
 impl ShareGroup {

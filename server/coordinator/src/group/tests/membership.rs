@@ -153,7 +153,7 @@ fn removed_members_have_no_deadlines() {
                 leave(&mut harness, &id);
             }
         }
-        let ids = harness.groups.groups["g"].member_ids();
+        let ids = harness.groups.groups["g"].classic().unwrap().member_ids();
         for id in ids.iter().filter(|id| ***id != stays) {
             leave(&mut harness, id);
         }
@@ -183,5 +183,5 @@ fn a_static_member_without_a_recorded_id_expires() {
     assert_eq!(harness.rejection(back), ErrorCode::NotCoordinator);
     harness.pass(200_000);
     let group = harness.groups.groups.get("g");
-    assert!(group.is_none_or(|group| group.len() == 0));
+    assert!(group.is_none_or(|group| group.classic().unwrap().len() == 0));
 }

@@ -144,10 +144,11 @@ fn upgraded() -> (Harness, Client, Client) {
 fn a_live_group_is_converted_and_back() {
     let (mut harness, mut old, new) = upgraded();
     harness.beat(&mut Client { epoch: -1, ..new });
-    assert!(harness.groups.modern.is_empty() && harness.must_rejoin(&old));
+    assert!(harness.is_classic() && harness.must_rejoin(&old));
     harness.rejoin(&mut old);
     let group = &harness.groups.groups[GROUP];
-    assert_eq!((old.owned.len(), group.state()), (6, GroupState::Stable));
+    let state = group.classic().unwrap().state();
+    assert_eq!((old.owned.len(), state), (6, GroupState::Stable));
     assert!(group.offsets.committed("a", 0).is_some());
 }
 
@@ -188,7 +189,7 @@ fn large_downgrade() {
         let (mut harness, _, new) = upgraded();
         harness.topics.batch_bytes_max.set(bytes_max);
         harness.beat(&mut Client { epoch: -1, ..new });
-        kinds.insert(harness.groups.modern.len());
+        kinds.insert(harness.is_classic());
     }
     assert_eq!(kinds.len(), 2);
 }
@@ -215,9 +216,10 @@ fn static_member_returns_as_classic_with_other_topics() {
     let mut harness = Harness::new();
     harness.beat(&mut fixed("new", "a"));
     harness.call(fixed("", "b").join(0, None));
-    assert!(harness.groups.modern.is_empty());
+    assert!(harness.is_classic());
     // The member stays, and owns nothing of its former topic.
-    let (_, member) = harness.groups.groups[GROUP].members().next().unwrap();
+    let group = harness.groups.groups[GROUP].classic().unwrap();
+    let (_, member) = group.members().next().unwrap();
     assert_eq!(
         decode_assignment(&member.assignment)
             .unwrap()
@@ -286,5 +288,5 @@ fn a_conversion_counts_compressed_bytes_and_is_one_batch() {
     harness.rejoin(&mut old);
     harness.beat(&mut new);
     harness.send(Client { epoch: -1, ..new }.request());
-    assert!(harness.finish(Ok(())) && harness.groups.modern.is_empty());
+    assert!(harness.finish(Ok(())) && harness.is_classic());
 }

@@ -303,7 +303,7 @@ fn offsets_of_subscribed_topics_stay_and_an_empty_group_expires() {
         harness.pass(60_000);
         harness.store();
     }
-    assert!(harness.groups.groups.is_empty() && harness.groups.modern.is_empty());
+    assert!(harness.groups.groups.is_empty());
 }
 
 #[test]
