@@ -135,6 +135,12 @@ impl RaftLogSummary {
             .uncommitted
             .partition_point(|it| it.end.offset <= offset);
         if let Some(batch) = self.uncommitted.drain(..count).next_back() {
+            assert!(
+                batch.end.offset > self.committed.offset && batch.end.epoch >= self.committed.epoch,
+                "the committed end must rise from {}, but becomes {}",
+                self.committed,
+                batch.end
+            );
             self.committed = batch.end;
             self.last_committed = Some(batch);
         }
@@ -168,6 +174,11 @@ impl RaftLogSummary {
 
     /// Removes the uncommitted batches that end after `offset`.
     pub(crate) fn truncate_to(&mut self, offset: Offset) {
+        assert!(
+            offset >= self.committed.offset,
+            "the records up to {} are committed, but the log is truncated to {offset}",
+            self.committed
+        );
         let count = self
             .uncommitted
             .partition_point(|it| it.end.offset <= offset);

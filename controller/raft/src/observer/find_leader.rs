@@ -90,6 +90,12 @@ impl RaftObserver {
     /// Accepts a leader whose response does not conflict with the local log, before the response takes effect.
     pub(super) fn accept(&mut self, leader: &RaftLeader, out: &mut Vec<RaftObserverAction<'_>>) {
         let state = self.quorum_state_under(leader);
+        let stored = &self.stored;
+        let is_same_leader = stored.leader.is_none_or(|id| id == leader.id);
+        assert!(
+            leader.epoch > stored.epoch || leader.epoch == stored.epoch && is_same_leader,
+            "expected a later epoch or the leader of {stored:?}, found {leader:?}"
+        );
         if state != self.stored {
             self.stored = state.clone();
             out.push(RaftObserverAction::StoreQuorumState(state));

@@ -7,6 +7,10 @@ const HAS_DEFECT: bool = cfg!(any(
     feature = "bug-second-vote",
     feature = "bug-respond-before-store"
 ));
+const HAS_VOTER_CHANGE_DEFECT: bool = cfg!(any(
+    feature = "bug-early-voter-change",
+    feature = "bug-overlapping-voter-changes"
+));
 
 impl RaftReplica {
     /// Before `state` replaces `stored`.
@@ -30,6 +34,35 @@ impl RaftReplica {
                 "a second leader in one epoch: {next:?} after {stored:?}"
             );
         }
+    }
+
+    /// Before a candidate becomes the leader.
+    pub(super) fn assert_may_lead(&self) {
+        let (end, state) = (self.log_end(), &self.state);
+        assert!(
+            matches!(self.role, RaftRole::Candidate(_)) && state.leader.is_none(),
+            "expected a candidate in an epoch without a leader, found {} with {state:?}",
+            self.state_name()
+        );
+        // A candidate at the highest epoch has not entered a new one.
+        assert!(
+            end.epoch < state.epoch || state.epoch.0 == i32::MAX,
+            "expected no record of the new epoch {}, but the log ends at {end}",
+            state.epoch
+        );
+    }
+
+    /// Before the leader appends other voters. Two changes at once could give two majorities without a common voter.
+    pub(super) fn assert_may_change_voters(&self) {
+        let (established, is_changing) = (
+            self.established_epoch(),
+            self.log().has_uncommitted_voters(),
+        );
+        assert!(
+            established.is_some() && !is_changing || HAS_VOTER_CHANGE_DEFECT,
+            "expected a committed record of this epoch and committed voters, found the established epoch \
+             {established:?} and uncommitted voters: {is_changing}"
+        );
     }
 
     pub(super) fn assert_may_act(&self, action: &RaftReplicaAction) {

@@ -212,6 +212,7 @@ impl RaftReplica {
     }
 
     pub(super) fn become_leader(&mut self, granted: Vec<BrokerId>) {
+        self.assert_may_lead();
         let end = self.log_end().offset;
         (self.state.leader, self.doubt) = (Some(self.key().id), None);
         self.set_role(RaftRole::Leader(Box::new(RaftLeaderState {

@@ -211,6 +211,7 @@ impl RaftReplica {
     }
 
     fn append_voters(&mut self, voters: &[RaftVoterEntry]) {
+        self.assert_may_change_voters();
         let batch = self.batch_of_voters(voters);
         self.append(batch)
             .expect("the leader's batch continues its log");
