@@ -70,6 +70,10 @@ impl<K: Copy + Eq + Hash, S: BuildHasher> FetchSessionHandler<K, S> {
 
     /// The next request, which must be sent.
     pub fn next_request(&mut self) -> SessionFields<K> {
+        debug_assert!(
+            self.changed.is_subset(&self.wanted) && self.unwanted.is_disjoint(&self.wanted),
+            "a request names only wanted partitions, and forgets only others"
+        );
         let (changed, unwanted) = (self.changed.drain(), self.unwanted.drain());
         let (named, forgotten) = match self.epoch {
             INITIAL_EPOCH => (self.wanted.iter().copied().collect(), Vec::new()),

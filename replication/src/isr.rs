@@ -122,6 +122,10 @@ impl IsrState {
         if self.in_flight() != Some(change) {
             return; // A newer state of the partition came first.
         }
+        assert_eq!(
+            change.partition_epoch, self.partition_epoch,
+            "a proposal in flight is based on the known state of the partition"
+        );
         match response {
             Ok(committed) => {
                 // The partition epoch is the same if the controller had these replicas already.

@@ -372,6 +372,7 @@ impl Leader {
         if !self.isr.may_propose() {
             return;
         }
+        self.assert_may_propose(&isr);
         let with_epoch = |broker| {
             let follower = self.follower(broker);
             (
@@ -381,6 +382,24 @@ impl Leader {
         };
         let isr = isr.into_iter().map(with_epoch).collect();
         self.isr.propose(self.epoch, isr);
+    }
+
+    /// The controller may have published an ISR without the leader, so only the change is checked.
+    fn assert_may_propose(&self, isr: &[BrokerId]) {
+        let committed = self.isr.committed();
+        assert!(
+            isr.contains(&self.me) || !committed.contains(&self.me),
+            "the leader {} must stay in the ISR {committed:?}, but proposes {isr:?}",
+            self.me
+        );
+        for added in isr.iter().filter(|it| !committed.contains(it)) {
+            let log_end = self.follower(*added).map(|it| it.log_end);
+            assert!(
+                log_end >= Some(self.high_watermark),
+                "broker {added} needs the records below {} to join the ISR, but its log ends at {log_end:?}",
+                self.high_watermark
+            );
+        }
     }
 
     /// A `min.insync.replicas` above the number of replicas does not make a topic unwritable.
@@ -402,11 +421,17 @@ impl Leader {
         let log_ends = followers.map(|follower| follower.log_end);
         let next = high_watermark(self.high_watermark, log_ends.chain([self.log_end]));
         assert!(
-            next <= self.log_end,
-            "high watermark {next:?} above log end {:?}",
+            self.high_watermark <= next && next <= self.log_end,
+            "expected a high watermark from {} up to the log end {}, found {next}",
+            self.high_watermark,
             self.log_end
         );
         let moved = next > self.high_watermark;
+        let lacks = |it: &FollowerProgress| it.log_end < next && self.isr().contains(&it.broker);
+        debug_assert!(
+            !(moved && self.followers.iter().any(lacks)),
+            "all in-sync replicas must have the records below {next}: {self:?}"
+        );
         self.high_watermark = next;
         moved.then_some(next)
     }
