@@ -85,9 +85,28 @@ impl Expiry {
             .filter(is_due)
             .map(|it| it.0.clone())
             .collect();
-        Expiry {
+        let expiry = Expiry {
             log_start,
             segments,
+        };
+        expiry.assert_valid(index, log);
+        expiry
+    }
+
+    /// A deletion cannot be undone, so no readable segment with records of the log may be among them.
+    fn assert_valid(&self, index: &Index, log: &LeaderLog) {
+        let (before, start) = (log.log_start, self.log_start);
+        assert!(
+            start == before || before < start && start <= log.high_watermark,
+            "expected a log start from {before} up to the high watermark {}, found {start}",
+            log.high_watermark
+        );
+        for segment in self.segments.iter().filter(|it| it.end > start) {
+            assert!(
+                index.state(segment.id.uuid) != Some(State::CopyFinished)
+                    || log.history.common_end(segment).is_none(),
+                "the log starts at {start} and needs {segment:?}, which would be deleted"
+            );
         }
     }
 }

@@ -87,6 +87,12 @@ impl Index {
             }
             Event::DeletePartition { .. } => self.is_marked = !self.is_empty(),
         }
+        let (listed, known, bytes) = (self.by_end.len(), self.ends.len(), self.bytes);
+        assert!(
+            listed == known && (known > 0 || bytes == 0),
+            "both maps and the size must be of the same segments, found {listed} and {known} segments with \
+             {bytes} bytes after {event:?}"
+        );
         true
     }
 
@@ -96,16 +102,13 @@ impl Index {
             .by_end
             .remove(&key)
             .expect("both maps have the same segments");
-        match (before, state) {
-            (State::CopyStarted, State::CopyFinished) => self.bytes += u64::from(segment.size),
-            (State::CopyFinished, State::DeleteStarted) => {
-                self.bytes -= u64::from(segment.size);
-                for (epoch, range) in ranges(&segment.epochs, segment.end) {
-                    let end = self.deleted_ends.entry(epoch).or_default();
-                    *end = range.end.max(*end);
-                }
+        let readable = |state| u64::from(segment.size) * u64::from(state == State::CopyFinished);
+        self.bytes = self.bytes - readable(before) + readable(state);
+        if (before, state) == (State::CopyFinished, State::DeleteStarted) {
+            for (epoch, range) in ranges(&segment.epochs, segment.end) {
+                let end = self.deleted_ends.entry(epoch).or_default();
+                *end = range.end.max(*end);
             }
-            _ => {}
         }
         if state == State::DeleteFinished {
             self.ends.remove(&uuid);
@@ -178,8 +181,13 @@ impl Index {
     pub fn chain(&self, history: &History, from: Offset) -> impl Iterator<Item = Span> {
         let mut next = from;
         std::iter::from_fn(move || {
-            self.first_span(history, next)
-                .inspect(|span| next = span.end)
+            let span = self.first_span(history, next)?;
+            assert!(
+                next <= span.start && span.start < span.end,
+                "expected offsets from {next} on, found {span:?}"
+            );
+            next = span.end;
+            Some(span)
         })
     }
 
