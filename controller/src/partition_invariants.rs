@@ -1,4 +1,4 @@
-//! The invariants of the leader and ISR that a controller decides, with ZooKeeper or standalone.
+//! The invariants of the leader and ISR that a controller decides, in any mode.
 //!
 //! A failed assertion ends the process, so it covers only the decision. Kafka or an operator may have left any
 //! state in ZooKeeper or in the metadata log, and the next one may inherit its faults.
@@ -47,6 +47,16 @@ pub(crate) fn assert_valid<S: HasLeaderAndIsr>(
     }
 }
 
+/// Panics if the leader epoch falls, or if it stays although the leader changes.
+pub(crate) fn assert_epoch_follows(before: &PartitionState, next: &PartitionState) {
+    // A znode may have any epoch, also the highest one.
+    let steps = next.leader_epoch.0.wrapping_sub(before.leader_epoch.0);
+    assert!(
+        steps > 0 || steps == 0 && next.leader == before.leader,
+        "expected a later leader epoch, or the same one with the same leader: {next:?} after {before:?}"
+    );
+}
+
 fn has_valid_isr(state: &impl HasLeaderAndIsr) -> bool {
     let (leader, isr) = state.leader_and_isr();
     !isr.is_empty() && leader.is_none_or(|id| isr.contains(&id))
@@ -70,6 +80,26 @@ mod tests {
             eligible: Vec::new(),
             unclean: Vec::new(),
             incomplete: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn another_leader_needs_a_later_epoch() {
+        let cases = [
+            ((1, 5), (1, 5), true),
+            ((1, 5), (2, 6), true),
+            ((1, 5), (2, 5), false),
+            ((1, 5), (1, 4), false),
+            ((1, i32::MAX), (2, i32::MIN), true),
+        ];
+        let in_epoch = |(leader, epoch)| PartitionState {
+            leader_epoch: LeaderEpoch(epoch),
+            ..state(leader, &[1, 2])
+        };
+        for (before, next, is_valid) in cases {
+            let check = || assert_epoch_follows(&in_epoch(before), &in_epoch(next));
+            let checked = std::panic::catch_unwind(check);
+            assert_eq!(checked.is_ok(), is_valid, "{next:?} after {before:?}");
         }
     }
 

@@ -78,7 +78,19 @@ impl CandidateLists {
             target.unclean.contains(id) && (waits || lists.eligible.contains(id))
         };
         lists.unclean = target.replicas.iter().copied().filter(is_marked).collect();
+        lists.assert_disjoint();
         lists
+    }
+
+    /// Kafka's controller elects a replica of the ELR without comparing logs, so none of them may be unclean.
+    fn assert_disjoint(&self) {
+        let in_isr = |id| self.isr.contains(id);
+        let is_elsewhere =
+            |id| in_isr(id) || self.eligible.contains(id) || self.unclean.contains(id);
+        assert!(
+            !self.elr.iter().any(is_elsewhere) && !self.eligible.iter().any(in_isr),
+            "a replica must be in at most one of the ISR, the ELR and the eligible ones, and not unclean in the ELR: {self:?}"
+        );
     }
 
     /// Kafka's lists stay if a record lacks them. chiplog's end, so they are repeated.

@@ -20,6 +20,7 @@ use super::pending_responses::{
     AlterPartitionResult, AlterPartitionResultPosition, ElectionResult, PartitionResultPosition,
 };
 use super::valid_transitions::{ReplicaPhase, ReplicaTransitionEffect};
+use crate::partition_invariants::{assert_epoch_follows, assert_valid};
 use crate::partition_rules::isr_proposal::{IsrProposalChecks, IsrProposalVerdict};
 use crate::zookeeper::{PartitionState, ReplicaAssignment, ReplicaLogDataLossStatus};
 pub use leaderless::LeaderlessReason;
@@ -478,7 +479,10 @@ impl ControllerPartitionState {
         reason: PartitionZnodeWriteReason,
     ) -> ControllerPartitionAction {
         let before = self.stored.as_ref().map(|stored| &stored.state);
-        crate::partition_invariants::assert_valid(before, &state, &self.assignment.replicas);
+        assert_valid(before, &state, &self.assignment.replicas);
+        if let Some(before) = before {
+            assert_epoch_follows(before, &state);
+        }
         self.write = Some(InFlightPartitionZnodeWrite {
             attempt,
             state: state.clone(),
