@@ -107,6 +107,7 @@ impl ClassicGroup {
         );
         self.state = next;
         self.state_since = Some(now.stamp());
+        self.assert_members_fit_state();
     }
 
     /// Adds a member, which may already wait for the next generation.
@@ -311,6 +312,23 @@ impl ClassicGroup {
     /// Whether it has no members, and waits for none.
     pub fn is_idle(&self) -> bool {
         self.state == GroupState::Empty && self.pending.is_empty()
+    }
+
+    fn assert_members_fit_state(&self) {
+        let (state, count) = (self.state, self.members.len());
+        let has_leader = self.leader.as_ref().is_some_and(|id| self.has(id));
+        let fits = match state {
+            GroupState::Empty | GroupState::Dead => count == 0,
+            GroupState::PreparingRebalance => count == 0 || has_leader,
+            GroupState::CompletingRebalance | GroupState::Stable => has_leader,
+        };
+        assert!(
+            fits,
+            "a group becomes {state:?} with {count} members and the leader {:?}",
+            self.leader
+        );
+        let joining = self.members.values().filter(|it| it.join_request.is_some());
+        debug_assert_eq!(self.joining_count, joining.count(), "the joined members");
     }
 
     fn first_member(&self) -> Option<Rc<str>> {

@@ -170,7 +170,9 @@ impl GroupEventContext<'_> {
         producer: Option<ProducerIdAndEpoch>,
         purpose: PendingGroupWrite,
     ) {
-        self.writes.under_way.insert(write, purpose);
+        assert!(!records.is_empty(), "{write:?} has no records");
+        let before = self.writes.under_way.insert(write, purpose);
+        assert!(before.is_none(), "{write:?} is already in flight");
         self.out.push(CoordinatorAction::Append(CoordinatorAppend {
             write,
             records,

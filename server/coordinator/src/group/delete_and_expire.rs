@@ -283,11 +283,13 @@ impl GroupCoordinator {
         let Some(Group { offsets, protocol }) = self.groups.remove(id) else {
             return;
         };
-        if let Protocol::Classic(group) = protocol {
-            for (member, mut alarm) in group.pending {
-                let timer = GroupTimerKey::Pending(id.clone(), member);
-                self.alarms.forget(&mut alarm, timer);
-            }
+        let Protocol::Classic(group) = protocol else {
+            panic!("group {id} is removed without its tombstones, although it is not classic");
+        };
+        assert_eq!(group.len(), 0, "group {id} is removed with its members");
+        for (member, mut alarm) in group.pending {
+            let timer = GroupTimerKey::Pending(id.clone(), member);
+            self.alarms.forget(&mut alarm, timer);
         }
         for producer in offsets.producers() {
             self.forget_producer(producer, id);

@@ -268,10 +268,11 @@ impl CoordinatorStateMachine for Store {
     fn on_appended(
         &mut self,
         now: CoordinatorTime,
-        _: CoordinatorWriteId,
+        write: CoordinatorWriteId,
         result: Result<Offset, ErrorCode>,
         out: &mut Actions,
     ) {
+        assert_eq!(Some(write), self.writes.in_flight(), "the append in flight");
         match result {
             Ok(base) => self.on_stored(now, base, out),
             Err(error) => self.writes.on_failed(now, error, out),

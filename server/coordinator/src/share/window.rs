@@ -249,7 +249,19 @@ impl Window {
             self.complete -= end - self.start;
             self.start = end;
         }
+        self.assert_runs_cover_offsets();
         changed
+    }
+
+    fn assert_runs_cover_offsets(&self) {
+        let ends = self.runs.first_key_value().zip(self.runs.last_key_value());
+        let covered = ends.map_or(self.end..self.end, |(first, last)| *first.0..last.1.end);
+        assert_eq!(covered, self.offsets(), "the offsets of the runs");
+        assert!(
+            !self.runs.is_empty() || self.complete == 0,
+            "an empty window counts {} finished records",
+            self.complete
+        );
     }
 
     /// Lets a run end before `offset`. Offsets beyond the end are added as available.

@@ -107,6 +107,25 @@ impl TransactionalIdEntry {
         })
     }
 
+    /// Makes the append of `next` the pending change. That may follow a step that has prepared it, but no other append.
+    pub(super) fn begin_write(&mut self, next: &TransactionMetadata) {
+        use PendingTxnOperationKind::{Markers, NextProducerId, Write};
+        let (before, now) = (self.pending.replace(Write), &self.metadata);
+        assert!(
+            matches!(before, None | Some(Markers | NextProducerId)),
+            "{next:?} is appended during the change {before:?}"
+        );
+        // After a restore from a backup, a new producer id may equal the one that it replaces.
+        let may_replace_id = now.is_exhausted() || now.next_producer_id.is_some();
+        assert!(
+            may_replace_id
+                || next.producer.id == now.producer.id && next.producer.epoch >= now.producer.epoch,
+            "expected the producer {:?} or a later epoch of it, found {:?}",
+            now.producer,
+            next.producer
+        );
+    }
+
     /// Fences the producer below level 2: its epoch becomes invalid, whether or not that can be recorded. Returns
     /// the metadata to record, in which the transaction is aborted.
     pub(super) fn fence(&mut self, now: CoordinatorTime) -> TransactionMetadata {

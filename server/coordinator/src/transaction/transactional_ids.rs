@@ -134,7 +134,7 @@ impl TransactionCoordinator {
         then: ActionAfterTxnTransition,
         out: &mut TxnActions,
     ) {
-        self.existing(&transactional_id).pending = Some(PendingTxnOperationKind::Write);
+        self.existing(&transactional_id).begin_write(&to);
         let transition = TxnTransition {
             transactional_id,
             to,
@@ -172,6 +172,8 @@ impl TransactionCoordinator {
             _ => self.ongoing.remove(&id),
         };
         let transaction = self.existing(&id);
+        let expected = Some(PendingTxnOperationKind::Write);
+        assert_eq!(transaction.pending, expected, "the pending change of {id}");
         transaction.metadata = made.to;
         transaction.pending = None;
         match made.then {

@@ -136,8 +136,16 @@ impl<K: Kind> Group<K> {
         mut targets: Vec<Vec<K::Unit>>,
         context: &GroupEventContext<'_>,
     ) {
+        assert!(
+            computation.epoch <= self.epoch,
+            "group {} has epoch {}, but gets the targets of the later epoch {}",
+            self.id,
+            self.epoch,
+            computation.epoch
+        );
         for (id, index) in computation.members {
             let target = std::mem::take(&mut targets[index]);
+            debug_assert!(target.is_sorted(), "the target of {id} is not sorted");
             if self.targets.get(&id) != Some(&target) {
                 self.record(Change::Target(id, Some(target)));
             }

@@ -241,6 +241,7 @@ impl<K: Kind> Group<K> {
     ) -> bool {
         let writes = &mut self.writes;
         let count = std::mem::take(&mut writes.in_flight);
+        assert!(count > 0, "group {} has no append in flight", self.id);
         let is_in_log = matches!(
             result,
             Ok(()) | Err(ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicasAfterAppend)
@@ -280,7 +281,13 @@ impl<K: Kind> Group<K> {
             }
         };
         K::after_write(self, result, context);
-        self.writes.records.is_empty()
+        let (is_stored, held) = (self.writes.records.is_empty(), self.writes.held.len());
+        assert!(
+            !is_stored || held == 0,
+            "group {} has stored all records, but still holds {held} responses",
+            self.id
+        );
+        is_stored
     }
 
     fn fail_requests(&mut self, error: ErrorCode, context: &mut GroupEventContext<'_>) {

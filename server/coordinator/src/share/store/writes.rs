@@ -77,6 +77,10 @@ impl Writes {
         }
     }
 
+    pub fn in_flight(&self) -> Option<CoordinatorWriteId> {
+        (!self.in_flight.is_empty()).then_some(CoordinatorWriteId(self.appends))
+    }
+
     /// Whether a key has left memory but not yet the log.
     pub fn has_deletions(&self) -> bool {
         let mut all = self.queued.values().chain(self.in_flight.values());
