@@ -1,5 +1,5 @@
 //! Shows: the node starts fast and uses little memory. The limits are generous, because they apply
-//! to all builds; docs/benchmarks.md has the measured values.
+//! to debug builds too. An idle node of a release build may take 40 MiB; docs/benchmarks.md has the measured values.
 
 use std::time::Duration;
 

@@ -13,7 +13,6 @@ mod data;
 mod defects;
 mod fuzz;
 mod gen_messages;
-mod link_order;
 mod package;
 mod peers;
 mod step;
@@ -51,7 +50,6 @@ usage: cargo xtask <chore>
   data           bring the real data set of the tests into target/data (needs Python and pip)
   gen-messages [--check] [--jars DIRECTORY]
                  write protocol/src/messages from the schemas of Kafka's jars; --check compares
-  link-order     write start.ld and requests.ld in tools/link (needs Valgrind, perf and Java)
   fuzz [MINUTES [TARGET]]  run every fuzz target, or one, for MINUTES each (10 if not given)
   fuzz --build   only compile them
   defects        build each bug-* feature, and require that a test fails
@@ -83,7 +81,6 @@ fn run(arguments: &[String]) -> Result<(), XtaskError> {
         ["console", "--write"] => console::run(LintMode::Write),
         ["peers"] => peers::run().and_then(|()| peers::install_seaweedfs()),
         ["peers", "kafka-4"] => peers::run(),
-        ["link-order"] => link_order::run(),
         ["data"] => data::run(),
         ["gen-messages"] => gen_messages::run(CodegenMode::Write, None),
         ["gen-messages", "--check"] => gen_messages::run(CodegenMode::Check, None),
