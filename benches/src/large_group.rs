@@ -14,13 +14,14 @@ use protocol::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartitions,
 };
 
-use crate::admin_client::{BenchAdminClient, BenchTopicWithLeaders};
-use crate::clock::Nanos;
-use crate::connection::{BenchConnection, BenchSendChunk, SocketFlushStatus};
-use crate::endpoint::BrokerConnector;
-use crate::frames::VersionedApi;
-use crate::poller::{EpollPoller, PollInterest};
-use crate::{BenchError, IoErrorContextExt, Result, login_burst};
+use crate::login_burst;
+use generator::admin_client::{BenchAdminClient, BenchTopicWithLeaders};
+use generator::clock::Nanos;
+use generator::connection::{BenchConnection, BenchSendChunk, SocketFlushStatus};
+use generator::endpoint::BrokerConnector;
+use generator::frames::VersionedApi;
+use generator::poller::{EpollPoller, PollInterest};
+use generator::{BenchError, IoErrorContextExt, Result};
 
 const GROUP: &str = "large-group";
 const HEARTBEAT: VersionedApi = VersionedApi {

@@ -7,10 +7,10 @@ use std::io::{self, ErrorKind, Read};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use security::connector::PlaintextOrTlsClientStream;
 
-use crate::clock::Nanos;
-use crate::endpoint::BrokerConnector;
-use crate::poller::{EpollPoller, PollInterest};
-use crate::{BenchError, IoErrorContextExt, Result};
+use generator::clock::Nanos;
+use generator::endpoint::BrokerConnector;
+use generator::poller::{EpollPoller, PollInterest};
+use generator::{BenchError, IoErrorContextExt, Result};
 
 /// The timeout for all clients together.
 const COMPLETE_WITHIN: Nanos = Nanos(120_000_000_000);

@@ -15,10 +15,10 @@ use protocol::messages::init_producer_id::InitProducerIdRequest;
 use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::wire::{DecodeError, EncodeError, Records, WireDecoder, WireEncoder};
 
-use crate::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopicWithLeaders, retry};
-use crate::clock::{Nanos, unix_millis};
-use crate::latency::{LatencyHistogram, LatencyPercentiles};
-use crate::{BenchError, Result};
+use generator::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopicWithLeaders, retry};
+use generator::clock::{Nanos, unix_millis};
+use generator::latency::{LatencyHistogram, LatencyPercentiles};
+use generator::{BenchError, Result};
 
 const VALUE: [u8; 100] = [b'v'; 100];
 /// The default of `transaction.timeout.ms`.

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::ffi::OsString;
 use std::{fs, io};
 
-use crate::clock::Nanos;
+use generator::clock::Nanos;
 
 /// Adds up the CPU time of a process's threads from one reading to the next.
 pub struct ThreadCpuMeter {

@@ -6,10 +6,10 @@ mod fake_broker;
 use std::net::TcpListener;
 use std::thread;
 
-use benches::batch_template::{BenchBatchTemplateOptions, BenchRecordBatchTemplate};
 use benches::floor::{receive, sendfile};
-use benches::{BenchError, consume, produce};
 use fake_broker::{FakeBroker, Fault};
+use generator::batch_template::{BenchBatchTemplateOptions, BenchRecordBatchTemplate};
+use generator::{BenchError, consume, produce};
 use protocol::batch::Compression;
 
 const PARTITIONS: usize = 3;

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use benches::clock::Nanos;
-use benches::driver::BenchProducerRate::{Fixed, Highest, Idle, OneRecordInFlight};
-use benches::driver::{
-    BenchGroupPlan, BenchGroupRead, BenchRecordKeys, BenchRecordValues, BenchTransactionsPlan,
-    GroupProtocol,
-};
-use benches::results::{BenchRunEnd, BenchRunPhase};
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::node::Node;
 use chiplog_tests::state::{SOON, reach};
+use generator::clock::Nanos;
+use generator::driver::BenchProducerRate::{Fixed, Highest, Idle, OneRecordInFlight};
+use generator::driver::{
+    BenchGroupPlan, BenchGroupRead, BenchRecordKeys, BenchRecordValues, BenchTransactionsPlan,
+    GroupProtocol,
+};
+use generator::results::{BenchRunEnd, BenchRunPhase};
 use protocol::batch::Compression;
 use protocol::messages::offset_fetch::OffsetFetchRequest;
 use rdkafka::consumer::{BaseConsumer, Consumer};

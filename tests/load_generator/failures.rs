@@ -3,12 +3,12 @@
 use std::fs::File;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use benches::clock::Nanos;
-use benches::driver::BenchProducerRate::{Fixed, Highest, Idle};
-use benches::driver::{self, BenchGroupRead, BenchRecordValues};
-use benches::results::{BenchRunEnd, BenchRunMeasurements, BenchRunPhase};
 use chiplog_tests::node::Node;
 use chiplog_tests::secured_node::{self, SecuredClient, SecuredNode, USER_PASSWORD};
+use generator::clock::Nanos;
+use generator::driver::BenchProducerRate::{Fixed, Highest, Idle};
+use generator::driver::{self, BenchGroupRead, BenchRecordValues};
+use generator::results::{BenchRunEnd, BenchRunMeasurements, BenchRunPhase};
 use protocol::messages::describe_groups::DescribeGroupsRequest;
 use protocol::messages::leave_group::LeaveGroupRequest;
 use rustix::process::Signal;

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use benches::clock::Nanos;
-use benches::driver::BenchProducerRate::Fixed;
+use generator::clock::Nanos;
+use generator::driver::BenchProducerRate::Fixed;
 use rustix::process::Signal;
 
 use crate::runs::{node_with_topic, plan, run_observed};

@@ -1,9 +1,9 @@
 //! Producers and groups follow leaders and coordinators through a cluster's faults, and lose or repeat nothing.
 
-use benches::clock::Nanos;
-use benches::driver::BenchProducerRate::Fixed;
-use benches::driver::{BenchGroupPlan, BenchRecordKeys, BenchRunPlan, BenchTransactionsPlan};
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
+use generator::clock::Nanos;
+use generator::driver::BenchProducerRate::Fixed;
+use generator::driver::{BenchGroupPlan, BenchRecordKeys, BenchRunPlan, BenchTransactionsPlan};
 
 use crate::runs::{TOPIC, assert_all_arrived, assert_has_error, plan, run_with_fault};
 

@@ -2,14 +2,14 @@
 
 use std::sync::atomic::AtomicBool;
 
-use benches::admin_client::BenchAdminClient;
-use benches::clock::Nanos;
-use benches::driver::{self, BenchGroupPlan, BenchProducerRate, BenchRecordValues, BenchRunPlan};
-use benches::results::{
-    BenchIntervalSample, BenchRecordAccounting, BenchRunEnd, BenchRunMeasurements,
-};
 use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::state::SOON;
+use generator::admin_client::BenchAdminClient;
+use generator::clock::Nanos;
+use generator::driver::{self, BenchGroupPlan, BenchProducerRate, BenchRecordValues, BenchRunPlan};
+use generator::results::{
+    BenchIntervalSample, BenchRecordAccounting, BenchRunEnd, BenchRunMeasurements,
+};
 use protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };

@@ -3,14 +3,14 @@
 use std::num::NonZeroU32;
 use std::sync::atomic::AtomicBool;
 
-use benches::clock::Nanos;
-use benches::driver::BenchProducerRate::{self, Fixed, Idle};
-use benches::driver::{
-    self, BenchGroupPlan, BenchGroupRead, BenchRunPlan, BenchTransactionsPlan, GroupProtocol,
-};
-use benches::results::{BenchRecordAccounting, BenchRunEnd, BenchRunPhase};
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::node::Node;
+use generator::clock::Nanos;
+use generator::driver::BenchProducerRate::{self, Fixed, Idle};
+use generator::driver::{
+    self, BenchGroupPlan, BenchGroupRead, BenchRunPlan, BenchTransactionsPlan, GroupProtocol,
+};
+use generator::results::{BenchRecordAccounting, BenchRunEnd, BenchRunPhase};
 use security::connector::ClientSecurityConnector;
 
 use crate::runs::{

@@ -24,7 +24,9 @@ fn everywhere(_: &Source) -> bool {
 
 /// The load harness has to pause to pace its load and to take samples.
 fn except_load_harness(source: &Source) -> bool {
-    !source.path.starts_with("benches/src/")
+    !["benches/src/", "benches/generator/src/"]
+        .iter()
+        .any(|it| source.path.starts_with(it))
 }
 
 fn in_tests(source: &Source) -> bool {

@@ -171,11 +171,20 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("benches/launch", &[]),
-    // The load harness uses the protocol; micro-benchmarks measure single layers.
+    (
+        "benches/generator",
+        &["text", "protocol", "security", "client"],
+    ),
+    // `bench-compare` uses the protocol; micro-benchmarks measure single layers.
     (
         "benches",
         &[
-            "text", "protocol", "security", "ring", "engine", "client", "launch",
+            "protocol",
+            "ring",
+            "engine",
+            "client",
+            "launch",
+            "generator",
         ],
     ),
     (
@@ -198,7 +207,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "server",
             "client",
             "web",
-            "benches",
+            "generator",
         ],
     ),
     // End-to-end tests must not share code with the node.
@@ -206,7 +215,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     // These tests call the load generator directly.
     (
         "tests/load_generator",
-        &["protocol", "security", "benches", "tests"],
+        &["protocol", "security", "generator", "tests"],
     ),
     // These tests call the engine's compaction directly.
     ("tests/cleaner", &["protocol", "engine", "tests"]),

@@ -1,4 +1,4 @@
-//! `chiplog bench`: the load harness of benches/, against any Kafka broker.
+//! `chiplog bench`: the load generator of benches/generator/, against any Kafka broker.
 
 mod compare;
 mod output;
@@ -15,8 +15,8 @@ use std::fmt::Display;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use benches::driver::ProgressObserver;
 use clap::Subcommand;
+use generator::driver::ProgressObserver;
 
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 use crate::tool_error::run_tool;
@@ -32,9 +32,9 @@ pub enum BenchSubcommand {
     /// List the built-in workloads, or print one.
     Workloads(workloads::BenchWorkloadListOptions),
     /// Produce, as fast as possible or on schedule, and report rates, latencies and CPU time.
-    Produce(Box<benches::produce::ProduceBenchOptions>),
+    Produce(Box<generator::produce::ProduceBenchOptions>),
     /// Consume a topic from its beginning and report rates and CPU time.
-    Consume(Box<benches::consume::ConsumeBenchOptions>),
+    Consume(Box<generator::consume::ConsumeBenchOptions>),
     /// Show saved results again, several side by side: as text, a page with plots, or for other tools.
     Report(Box<report::BenchReportOptions>),
 }
@@ -53,10 +53,10 @@ pub fn run(bench: BenchSubcommand) -> ExitCode {
         BenchSubcommand::Compare(options) => compare::run(&options).unwrap_or_else(failure),
         BenchSubcommand::Workloads(options) => run_tool(workloads::run, &options),
         BenchSubcommand::Produce(options) => print(with_bar("Producing", |it| {
-            benches::produce::run_observed(*options, it)
+            generator::produce::run_observed(*options, it)
         })),
         BenchSubcommand::Consume(options) => print(with_bar("Consuming", |it| {
-            benches::consume::run_observed(*options, it)
+            generator::consume::run_observed(*options, it)
         })),
         BenchSubcommand::Report(options) => exit_code(report::run(*options)),
     }
@@ -72,7 +72,7 @@ fn with_bar<T>(label: &'static str, run: impl FnOnce(ProgressObserver<'_>) -> T)
     }
 }
 
-fn print<R: Display>(report: Result<R, benches::BenchError>) -> ExitCode {
+fn print<R: Display>(report: Result<R, generator::BenchError>) -> ExitCode {
     let report = report.map_err(|error| error.to_string());
     let print = |report| writeln!(io::stdout(), "{report}").map_err(|error| error.to_string());
     exit_code(report.and_then(print))

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::thread;
 
-use benches::Result;
-use benches::admin_client::{BenchAdminClient, PartitionName};
-use benches::clock::Nanos;
+use generator::Result;
+use generator::admin_client::{BenchAdminClient, PartitionName};
+use generator::clock::Nanos;
 
 use crate::cluster::{BROKERS, ThreeBrokerBenchCluster, reach};
 

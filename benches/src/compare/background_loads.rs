@@ -3,9 +3,9 @@
 
 use std::thread;
 
-use benches::Result;
-use benches::admin_client::{BenchAdminClient, BenchOffsetSpec};
-use benches::produce::ProduceBenchOptions;
+use generator::Result;
+use generator::admin_client::{BenchAdminClient, BenchOffsetSpec};
+use generator::produce::ProduceBenchOptions;
 
 use crate::broker::BenchBroker;
 use crate::cleaner_impact::cleaner_seconds;

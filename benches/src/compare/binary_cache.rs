@@ -6,7 +6,7 @@
 use std::fs::File;
 use std::path::Path;
 
-use benches::{IoErrorContextExt, Result};
+use generator::{IoErrorContextExt, Result};
 use rustix::fs::{Advice, fadvise};
 
 use crate::broker::{BenchBroker, BenchBrokerBinaryAndSettings};

@@ -8,9 +8,9 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use benches::admin_client::BenchAdminClient;
-use benches::clock::Nanos;
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::admin_client::BenchAdminClient;
+use generator::clock::Nanos;
+use generator::{BenchError, IoErrorContextExt, Result};
 
 use crate::child_process::{BenchChildProcess, CpuAffinity};
 use crate::kafka_process::{CONTROLLER_ID, KafkaReleaseJars, format_storage_with};

@@ -10,8 +10,9 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::thread;
 
-use benches::{BenchError, IoErrorContextExt, Result, login_burst};
+use benches::login_burst;
 use clap::Args;
+use generator::{BenchError, IoErrorContextExt, Result};
 
 use crate::compared_server::BenchClientConnectionSettings;
 use crate::secured_server;

@@ -6,8 +6,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-use benches::clock::Nanos;
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::clock::Nanos;
+use generator::{BenchError, IoErrorContextExt, Result};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 

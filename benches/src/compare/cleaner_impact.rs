@@ -6,10 +6,10 @@
 
 use std::fs;
 
-use benches::clock::Nanos;
-use benches::latency::LatencyPercentiles;
-use benches::produce::ProduceBenchOptions;
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::clock::Nanos;
+use generator::latency::LatencyPercentiles;
+use generator::produce::ProduceBenchOptions;
+use generator::{BenchError, IoErrorContextExt, Result};
 
 use crate::compared_server::BenchServerUnderTest;
 use crate::options::BrokerComparisonBenchOptions;

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use benches::admin_client::{BenchAdminClient, BenchTopicSpec, PartitionLeaderStatus};
-use benches::clock::Nanos;
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::admin_client::{BenchAdminClient, BenchTopicSpec, PartitionLeaderStatus};
+use generator::clock::Nanos;
+use generator::{BenchError, IoErrorContextExt, Result};
 use rustix::process::Signal;
 
 use crate::broker::{

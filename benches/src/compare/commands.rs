@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::{BenchError, IoErrorContextExt, Result};
 use serde::Serialize;
 
 use crate::jvm_warm_up::JvmWarmUpOutcome;

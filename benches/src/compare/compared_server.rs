@@ -4,11 +4,11 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use benches::Result;
-use benches::admin_client::BenchAdminClient;
-use benches::consume::{self, ConsumeBenchOptions, ConsumeBenchReport};
 use benches::floor::receive::MinimalBenchServerReceiveOptions;
-use benches::produce::{self, ProduceBenchOptions, ProduceBenchReport};
+use generator::Result;
+use generator::admin_client::BenchAdminClient;
+use generator::consume::{self, ConsumeBenchOptions, ConsumeBenchReport};
+use generator::produce::{self, ProduceBenchOptions, ProduceBenchReport};
 
 use crate::broker::{BenchBroker, BenchBrokerExtraConfig};
 use crate::child_process::CpuAffinity;

@@ -5,9 +5,9 @@
 
 use std::path::Path;
 
-use benches::clock::Nanos;
-use benches::process_cost::ProcessResourceUsage;
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::clock::Nanos;
+use generator::process_cost::ProcessResourceUsage;
+use generator::{BenchError, IoErrorContextExt, Result};
 use rustix::process::Signal;
 
 use crate::availability_probe::PartitionWriteAvailabilityProbe;

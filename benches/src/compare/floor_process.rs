@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use benches::admin_client::BenchAdminClient;
 use benches::floor::receive::MinimalBenchServerReceiveOptions;
-use benches::{IoErrorContextExt, Result};
+use generator::admin_client::BenchAdminClient;
+use generator::{IoErrorContextExt, Result};
 
 use crate::broker::free_address;
 use crate::child_process::{BenchChildProcess, CpuAffinity};

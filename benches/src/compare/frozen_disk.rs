@@ -7,10 +7,10 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use benches::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, PartitionName};
-use benches::clock::Nanos;
-use benches::{BenchError, IoErrorContextExt, Result};
 use clap::{Args, value_parser};
+use generator::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, PartitionName};
+use generator::clock::Nanos;
+use generator::{BenchError, IoErrorContextExt, Result};
 
 use crate::broker::{BenchBroker, BenchBrokerBinaryAndSettings};
 use crate::loop_disk::LoopDeviceMount;

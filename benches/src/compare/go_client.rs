@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use benches::process_cost::{BenchCpuAndMemoryCost, ProcessResourceUsage};
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::process_cost::{BenchCpuAndMemoryCost, ProcessResourceUsage};
+use generator::{BenchError, IoErrorContextExt, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::child_process::BenchChildProcess;

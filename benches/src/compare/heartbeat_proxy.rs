@@ -5,8 +5,8 @@ use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use benches::clock::Nanos;
-use benches::{IoErrorContextExt, Result};
+use generator::clock::Nanos;
+use generator::{IoErrorContextExt, Result};
 use protocol::api::ApiKey;
 
 /// The time of a broker's last BrokerHeartbeat request.

@@ -5,10 +5,10 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{ChildStdin, ChildStdout};
 
-use benches::consume::ConsumeBenchOptions;
-use benches::process_cost::{BenchCpuAndMemoryCost, ProcessResourceUsage};
-use benches::produce::ProduceBenchOptions;
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::consume::ConsumeBenchOptions;
+use generator::process_cost::{BenchCpuAndMemoryCost, ProcessResourceUsage};
+use generator::produce::ProduceBenchOptions;
+use generator::{BenchError, IoErrorContextExt, Result};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -1,12 +1,12 @@
-//! Repeats a load until a JVM's cost for it no longer changes, as `benches::steadiness` judges.
+//! Repeats a load until a JVM's cost for it no longer changes, as `generator::steadiness` judges.
 //!
 //! Rounds can also agree while the JIT compiler adds the same to each, so its share must be small too.
 
-use benches::clock::Nanos;
-use benches::process_cost::ProcessResourceUsage;
-use benches::steadiness::{AGREEING_GROUPS, steady_group_size};
 use benches::thread_cpu::ThreadCpuMeter;
-use benches::{IoErrorContextExt, Result};
+use generator::clock::Nanos;
+use generator::process_cost::ProcessResourceUsage;
+use generator::steadiness::{AGREEING_GROUPS, steady_group_size};
+use generator::{IoErrorContextExt, Result};
 use serde::Serialize;
 
 use crate::workloads::{self, NamedMetrics};

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::{BenchError, IoErrorContextExt, Result};
 
 use crate::broker::{free_address, write_settings};
 use crate::child_process::{BenchChildProcess, CpuAffinity};

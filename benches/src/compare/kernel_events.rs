@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use benches::clock::Nanos;
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::clock::Nanos;
+use generator::{BenchError, IoErrorContextExt, Result};
 use rustix::process::{Pid, Signal, kill_process};
 
 const SYSTEM_CALL: &str = "raw_syscalls:sys_enter";

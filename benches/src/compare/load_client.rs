@@ -3,13 +3,13 @@
 use std::cell::RefCell;
 use std::path::Path;
 
-use benches::admin_client::{
+use generator::admin_client::{
     BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, BenchTopicWithLeaders,
 };
-use benches::consume::{self, ConsumeBenchOptions};
-use benches::process_cost::BenchCpuAndMemoryCost;
-use benches::produce::{self, ProduceBenchOptions, ProduceBenchReport};
-use benches::{BenchError, Result, client_properties};
+use generator::consume::{self, ConsumeBenchOptions};
+use generator::process_cost::BenchCpuAndMemoryCost;
+use generator::produce::{self, ProduceBenchOptions, ProduceBenchReport};
+use generator::{BenchError, Result, client_properties};
 
 use crate::java_client::{self, JavaBenchClientProcess};
 use crate::kafka_process::KafkaMajorVersion;

@@ -7,7 +7,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::{BenchError, IoErrorContextExt, Result};
 
 const SCRIPT: &str = r#"
 trap '' INT TERM HUP PIPE

@@ -49,8 +49,8 @@ use std::process::ExitCode;
 use benches::floor::receive::{self, MinimalBenchServerReceiveOptions};
 use benches::floor::segments::MinimalBenchServerRetention;
 use benches::floor::sendfile;
-use benches::{IoErrorContextExt, Result};
 use clap::{Parser, Subcommand};
+use generator::{IoErrorContextExt, Result};
 
 use burst_process::LoginBurstBenchOptions;
 use frozen_disk::FrozenDiskBenchOptions;

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use benches::{IoErrorContextExt, Result};
+use generator::{IoErrorContextExt, Result};
 
 use crate::java_client;
 use crate::kafka_process::KafkaMajorVersion;

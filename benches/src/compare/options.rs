@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use benches::{BenchError, Result};
 use clap::{Args, ValueEnum, value_parser};
+use generator::{BenchError, Result};
 
 use crate::broker::BenchBrokerBinaryAndSettings;
 use crate::child_process::CpuAffinity;

@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use benches::output::svg::{
+use generator::output::svg::{
     SvgBar, SvgBarPanel, SvgBarPlot, SvgLinePlot, SvgPlotLine, SvgPlotScale,
 };
-use benches::{IoErrorContextExt, Result};
+use generator::{IoErrorContextExt, Result};
 
 use crate::options::BrokerComparisonBenchOptions;
 use crate::scenario::BenchScenario::{

@@ -9,8 +9,8 @@
 
 use std::path::Path;
 
-use benches::Result;
-use benches::clock::Nanos;
+use generator::Result;
+use generator::clock::Nanos;
 use rustix::process::Signal;
 
 use crate::availability_probe::PartitionWriteAvailabilityProbe;

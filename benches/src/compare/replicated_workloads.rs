@@ -1,9 +1,9 @@
 //! Loads for clusters of three brokers in which each has a replica of every partition.
 
-use benches::clock::Nanos;
-use benches::process_cost::ProcessResourceUsage;
-use benches::produce::{self, ProduceBenchOptions};
-use benches::{IoErrorContextExt, Result};
+use generator::clock::Nanos;
+use generator::process_cost::ProcessResourceUsage;
+use generator::produce::{self, ProduceBenchOptions};
+use generator::{IoErrorContextExt, Result};
 
 use crate::cluster::{BROKERS, BenchPartitionLeaderPlacement, ThreeBrokerBenchCluster};
 use crate::load_client::{ComparedLoadClient, ComparedProduceResult};

@@ -18,9 +18,9 @@ use std::cell::RefCell;
 use std::fs;
 use std::path::PathBuf;
 
-use benches::clock::Nanos;
-use benches::process_cost::ProcessResourceUsage;
-use benches::{IoErrorContextExt, Result};
+use generator::clock::Nanos;
+use generator::process_cost::ProcessResourceUsage;
+use generator::{IoErrorContextExt, Result};
 
 use crate::broker::{BenchBroker, BenchBrokerBinaryAndSettings};
 use crate::compared_server::BenchServerUnderTest;

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::{BenchError, IoErrorContextExt, Result};
 
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(30);
 

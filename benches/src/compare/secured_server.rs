@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use benches::admin_client::BenchAdminClient;
-use benches::clock::Nanos;
-use benches::endpoint::BrokerConnector;
-use benches::{BenchError, IoErrorContextExt, Result, client_properties};
+use generator::admin_client::BenchAdminClient;
+use generator::clock::Nanos;
+use generator::endpoint::BrokerConnector;
+use generator::{BenchError, IoErrorContextExt, Result, client_properties};
 use protocol::scram_formatter::ScramMechanism;
 
 use crate::broker::{BenchBrokerExtraConfig, free_address};

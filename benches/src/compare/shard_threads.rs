@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::{fs, io};
 
-use benches::clock::Nanos;
+use generator::clock::Nanos;
 
 /// The CPU time and the writes of a shard or a thread.
 #[derive(Clone, Copy, Debug, Default)]

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use benches::median::median;
 use clap::ValueEnum;
+use generator::median::median;
 use serde::Serialize;
 
 use crate::java_client;

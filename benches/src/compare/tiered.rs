@@ -6,8 +6,8 @@ pub mod topic;
 
 use std::path::PathBuf;
 
-use benches::{BenchError, Result};
 use clap::{Args, ValueEnum, value_parser};
+use generator::{BenchError, Result};
 
 /// The size that the plugin advises, and chiplog's default.
 const CHUNK_BYTES: usize = 4 << 20;

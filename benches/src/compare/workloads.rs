@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use benches::Result;
-use benches::batch_template::{BenchBatchTemplateOptions, BenchRecordBatchTemplate};
-use benches::consume::ConsumeBenchReport;
 use benches::floor::sendfile;
-use benches::process_cost::BenchCpuAndMemoryCost;
-use benches::produce::{ProduceBenchOptions, ProduceBenchReport};
+use generator::Result;
+use generator::batch_template::{BenchBatchTemplateOptions, BenchRecordBatchTemplate};
+use generator::consume::ConsumeBenchReport;
+use generator::process_cost::BenchCpuAndMemoryCost;
+use generator::produce::{ProduceBenchOptions, ProduceBenchReport};
 use protocol::batch::Compression;
 
 use crate::kernel_events::KernelEventCounts;

@@ -6,8 +6,8 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use benches::clock::Nanos;
-use benches::{IoErrorContextExt, Result};
+use generator::clock::Nanos;
+use generator::{IoErrorContextExt, Result};
 
 use crate::broker::free_address;
 use crate::child_process::{BenchChildProcess, CpuAffinity};

@@ -18,8 +18,8 @@ use protocol::messages::metadata::{
 };
 use protocol::wire::{EncodeError, EncodedFrame, WireDecoder, WireEncoder};
 
-use crate::frames::{self, DecodeFn, VersionedApi};
-use crate::{BenchError, Result};
+use generator::frames::{self, DecodeFn, VersionedApi};
+use generator::{BenchError, Result};
 
 /// The supported APIs, each with its only version.
 const SUPPORTED: [(ApiKey, i16); 6] = [

@@ -5,8 +5,8 @@ use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::AsFd;
 
-use crate::poller::{EpollPoller, PollInterest, ReadySocket};
-use crate::{IoErrorContextExt, Result};
+use generator::poller::{EpollPoller, PollInterest, ReadySocket};
+use generator::{IoErrorContextExt, Result};
 
 /// The token of the listener; connections have tokens from 0.
 const LISTENER: u64 = u64::MAX;

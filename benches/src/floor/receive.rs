@@ -13,11 +13,11 @@ use protocol::messages::produce::{
 };
 use protocol::wire::Records;
 
-use crate::connection::{BenchConnection, BenchSendChunk, SocketFlushStatus};
 use crate::floor::handshake::{self, MinimalBenchServerClusterMetadata, RequestHeaderPrefix};
 use crate::floor::listener::MinimalBenchServerListener;
 use crate::floor::segments::{MinimalBenchServerLog, MinimalBenchServerRetention};
-use crate::{BenchError, IoErrorContextExt, Result};
+use generator::connection::{BenchConnection, BenchSendChunk, SocketFlushStatus};
+use generator::{BenchError, IoErrorContextExt, Result};
 
 /// What the loop does beyond the minimum.
 #[derive(Clone, Copy, Debug, Default)]

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::thread::{self, JoinHandle};
 
-use crate::{BenchError, IoErrorContextExt, Result};
+use generator::{BenchError, IoErrorContextExt, Result};
 
 /// When a bare loop begins a new file, and how much it keeps.
 #[derive(Clone, Copy, Debug)]

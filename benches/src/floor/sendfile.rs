@@ -23,12 +23,12 @@ use rustix::io::Errno;
 use rustix::net::sockopt::set_socket_send_buffer_size;
 use rustix::net::{SendFlags, send};
 
-use crate::batch_template::{BenchBatchProducerFields, BenchRecordBatchTemplate};
-use crate::connection::BenchConnection;
 use crate::floor::handshake::{self, MinimalBenchServerClusterMetadata, RequestHeaderPrefix};
 use crate::floor::listener::MinimalBenchServerListener;
-use crate::poller::PollInterest;
-use crate::{IoErrorContextExt, Result};
+use generator::batch_template::{BenchBatchProducerFields, BenchRecordBatchTemplate};
+use generator::connection::BenchConnection;
+use generator::poller::PollInterest;
+use generator::{IoErrorContextExt, Result};
 
 /// SO_SNDBUF of the sockets, as in chiplog's default configuration. Without a limit the kernel
 /// buffers several MiB in the socket, which are no longer in the CPU cache when they are read: 0.35

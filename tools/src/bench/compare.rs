@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use benches::results::{BenchComparedTarget, BenchResults, BenchRunMeasurements};
-use benches::steadiness::AGREEING_GROUPS;
-use benches::target_comparison::{self, ROUNDS_FOR_VERDICT, ROUNDS_MAX, order_of_round};
-use benches::workload::BenchWorkload;
 use clap::Args;
+use generator::results::{BenchComparedTarget, BenchResults, BenchRunMeasurements};
+use generator::steadiness::AGREEING_GROUPS;
+use generator::target_comparison::{self, ROUNDS_FOR_VERDICT, ROUNDS_MAX, order_of_round};
+use generator::workload::BenchWorkload;
 
 use super::target::BenchTargetCluster;
 use super::workload_runner::{BenchWorkloadOptions, BenchWorkloadRunner, is_complete};

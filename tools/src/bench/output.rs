@@ -4,10 +4,10 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{self, Path, PathBuf};
 
-use benches::output::BenchResultsView;
-use benches::results::BenchResults;
 use clap::{Args, ValueEnum};
 use client::{note, terminal};
+use generator::output::BenchResultsView;
+use generator::results::BenchResults;
 
 use crate::bench::progress::BenchRunProgress;
 use crate::bench::replace_file::replace_file;

@@ -2,9 +2,9 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use benches::output::{BenchProgressLines, progress_label};
-use benches::results::{BenchIntervalSample, BenchRunPhase};
 use client::{note, terminal};
+use generator::output::{BenchProgressLines, progress_label};
+use generator::results::{BenchIntervalSample, BenchRunPhase};
 
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use benches::results::BenchResults;
 use clap::Args;
+use generator::results::BenchResults;
 
 use crate::bench::output::BenchOutputOptions;
 

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use benches::clock::Nanos;
-use benches::driver::{BenchGroupRead, BenchProducerRate};
-use benches::rate_search::RateSearchLatencyKind;
-use benches::results::{BenchRateSearch, BenchResults};
-use benches::workload::BenchWorkload;
-use benches::workload::units::parse_duration;
 use clap::Args;
+use generator::clock::Nanos;
+use generator::driver::{BenchGroupRead, BenchProducerRate};
+use generator::rate_search::RateSearchLatencyKind;
+use generator::results::{BenchRateSearch, BenchResults};
+use generator::workload::BenchWorkload;
+use generator::workload::units::parse_duration;
 
 use super::target::BenchTargetCluster;
 use super::workload_runner::{BenchWorkloadOptions, BenchWorkloadRunner, is_complete};

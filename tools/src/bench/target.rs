@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use benches::workload::BenchWorkloadTopics;
 use client::{
     ClientResult, ToolClientError, ToolClientSettings, ToolClusterClient, known_properties, note,
 };
+use generator::workload::BenchWorkloadTopics;
 use protocol::config_values::ValidatedConfigValues;
 use protocol::error::ErrorCode;
 use protocol::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
@@ -46,7 +46,7 @@ impl BenchTargetCluster {
         let defaults = defaults.map_err(|error| error.to_string())?;
         let settings = ToolClientSettings::new(&defaults, "chiplog-bench");
         let mut settings = settings.map_err(|error| error.to_string())?;
-        let connector = benches::client_properties::connector(properties);
+        let connector = generator::client_properties::connector(properties);
         settings.connector = connector.map_err(|error| error.to_string())?;
         Ok(Self {
             name: name.to_owned(),

@@ -5,14 +5,14 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use benches::clock::Nanos;
-use benches::driver::{self, BenchRunPlan, THREADS_MAX};
-use benches::process_cost::ProcessResourceUsage;
-use benches::results::{BenchResults, BenchRunEnd, BenchRunMeasurements, BenchRunReport};
-use benches::workload::units::duration_text;
-use benches::workload::{BenchWorkload, BenchWorkloadAdjustments};
 use clap::Args;
 use client::{ToolClientError, note};
+use generator::clock::Nanos;
+use generator::driver::{self, BenchRunPlan, THREADS_MAX};
+use generator::process_cost::ProcessResourceUsage;
+use generator::results::{BenchResults, BenchRunEnd, BenchRunMeasurements, BenchRunReport};
+use generator::workload::units::duration_text;
+use generator::workload::{BenchWorkload, BenchWorkloadAdjustments};
 use protocol::error::ErrorCode;
 
 use super::output::BenchOutputOptions;

@@ -2,8 +2,8 @@
 
 use std::io::Write;
 
-use benches::workload::{BenchWorkload, BenchWorkloadAdjustments, built_in};
 use clap::Args;
+use generator::workload::{BenchWorkload, BenchWorkloadAdjustments, built_in};
 
 use crate::tool_error::{ToolError, ToolResult};
 

@@ -1,10 +1,10 @@
 //! The scenario that measures what 10,000 ACLs cost. Each run has new brokers, because a process keeps its
 //! memory layout.
 
-use benches::admin_client::{BenchAclPermissionType, BenchTopicAcl};
-use benches::clock::Nanos;
-use benches::produce::{PausableProduceBenchRun, ProduceBenchOptions};
-use benches::{BenchError, Result};
+use generator::admin_client::{BenchAclPermissionType, BenchTopicAcl};
+use generator::clock::Nanos;
+use generator::produce::{PausableProduceBenchRun, ProduceBenchOptions};
+use generator::{BenchError, Result};
 use protocol::error::ErrorCode;
 
 use super::BenchScenarioRunner;

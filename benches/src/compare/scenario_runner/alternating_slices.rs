@@ -1,11 +1,11 @@
 //! Measures a difference between two brokers that is far smaller than the drift of a machine's speed. The load
 //! alternates between them in short slices, in blocks of the order A B B A, which cancels a steady drift.
 
-use benches::clock::Nanos;
-use benches::process_cost::ProcessResourceUsage;
-use benches::produce::{PausableProduceBenchRun, ProduceBenchOptions};
 use benches::thread_cpu::ThreadCpuMeter;
-use benches::{IoErrorContextExt, Result};
+use generator::clock::Nanos;
+use generator::process_cost::ProcessResourceUsage;
+use generator::produce::{PausableProduceBenchRun, ProduceBenchOptions};
+use generator::{IoErrorContextExt, Result};
 
 use crate::compared_server::BenchServerUnderTest;
 

@@ -1,7 +1,7 @@
 //! The scenarios with clusters of three brokers: replication and fail-over.
 
-use benches::Result;
-use benches::clock::Nanos;
+use generator::Result;
+use generator::clock::Nanos;
 
 use super::BenchScenarioRunner;
 use crate::cluster::ThreeBrokerBenchCluster;

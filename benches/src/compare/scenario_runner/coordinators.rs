@@ -3,14 +3,14 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use benches::admin_client::{
-    BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, BenchTopicWithLeaders,
-};
-use benches::clock::Nanos;
 use benches::large_group::SimulatedGroup;
 use benches::small_transactions::TransactionalProducers;
 use benches::thread_cpu::ThreadCpuMeter;
-use benches::{IoErrorContextExt, Result};
+use generator::admin_client::{
+    BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, BenchTopicWithLeaders,
+};
+use generator::clock::Nanos;
+use generator::{IoErrorContextExt, Result};
 use protocol::messages::metadata::MetadataRequest;
 
 use super::BenchScenarioRunner;

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use benches::admin_client::BenchTopicSpec;
-use benches::process_cost::ProcessResourceUsage;
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::admin_client::BenchTopicSpec;
+use generator::process_cost::ProcessResourceUsage;
+use generator::{BenchError, IoErrorContextExt, Result};
 
 use super::alternating_slices::{alternate, in_order_of_run};
 use super::probes::during_probes;

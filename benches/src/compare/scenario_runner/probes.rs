@@ -4,8 +4,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
-use benches::Result;
-use benches::clock::Nanos;
+use generator::Result;
+use generator::clock::Nanos;
 
 use crate::summary::BenchMetricMedianAndRange;
 

@@ -1,9 +1,9 @@
 //! The loads of production, sent by franz-go to one node or to three combined nodes.
 
-use benches::admin_client::{BenchAdminClient, BenchOffsetSpec};
-use benches::process_cost::BenchCpuAndMemoryCost;
-use benches::produce::ProduceBenchOptions;
-use benches::{BenchError, Result};
+use generator::admin_client::{BenchAdminClient, BenchOffsetSpec};
+use generator::process_cost::BenchCpuAndMemoryCost;
+use generator::produce::ProduceBenchOptions;
+use generator::{BenchError, Result};
 use rustix::process::Signal;
 
 use super::BenchScenarioRunner;

@@ -3,8 +3,8 @@
 
 use std::cell::RefCell;
 
-use benches::admin_client::{BenchOffsetSpec, BenchTopicWithLeaders};
-use benches::{BenchError, Result};
+use generator::admin_client::{BenchOffsetSpec, BenchTopicWithLeaders};
+use generator::{BenchError, Result};
 use serde::Deserialize;
 use serde_json::json;
 

@@ -2,9 +2,10 @@
 
 use std::thread;
 
-use benches::process_cost::ProcessResourceUsage;
-use benches::produce::{ProduceBenchOptions, ProduceBenchReport};
-use benches::{IoErrorContextExt, Result, login_burst};
+use benches::login_burst;
+use generator::process_cost::ProcessResourceUsage;
+use generator::produce::{ProduceBenchOptions, ProduceBenchReport};
+use generator::{IoErrorContextExt, Result};
 
 use super::BenchScenarioRunner;
 use crate::burst_process::during_bursts;

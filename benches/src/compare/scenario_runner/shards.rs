@@ -3,8 +3,8 @@
 //! The placement is observed, not computed: one partition at a time gets a large record, and in each broker the shard
 //! that writes it to a file has that partition's replica.
 
-use benches::admin_client::PartitionLeaderStatus;
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::admin_client::PartitionLeaderStatus;
+use generator::{BenchError, IoErrorContextExt, Result};
 
 use super::BenchScenarioRunner;
 use crate::cluster::{BROKERS, BenchPartitionLeaderPlacement, ThreeBrokerBenchCluster};

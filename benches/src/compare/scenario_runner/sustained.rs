@@ -5,17 +5,17 @@
 
 use std::sync::atomic::AtomicBool;
 
-use benches::admin_client::BenchOffsetSpec;
-use benches::clock::Nanos;
-use benches::driver::{
-    self, BenchProducerRate, BenchProducersPlan, BenchRecordValues, BenchRunPlan,
-};
 use benches::floor::receive::MinimalBenchServerReceiveOptions;
 use benches::floor::segments::MinimalBenchServerRetention;
-use benches::process_cost::{BenchCpuAndMemoryCost, ProcessResourceUsage};
-use benches::produce::ProduceBenchOptions;
-use benches::results::BenchRunPhase;
-use benches::{BenchError, IoErrorContextExt, Result, client_properties};
+use generator::admin_client::BenchOffsetSpec;
+use generator::clock::Nanos;
+use generator::driver::{
+    self, BenchProducerRate, BenchProducersPlan, BenchRecordValues, BenchRunPlan,
+};
+use generator::process_cost::{BenchCpuAndMemoryCost, ProcessResourceUsage};
+use generator::produce::ProduceBenchOptions;
+use generator::results::BenchRunPhase;
+use generator::{BenchError, IoErrorContextExt, Result, client_properties};
 
 use super::BenchScenarioRunner;
 use crate::broker::BenchBrokerExtraConfig;

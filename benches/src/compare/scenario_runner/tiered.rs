@@ -6,9 +6,9 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use benches::admin_client::BenchOffsetSpec;
-use benches::latency::LatencyPercentiles;
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::admin_client::BenchOffsetSpec;
+use generator::latency::LatencyPercentiles;
+use generator::{BenchError, IoErrorContextExt, Result};
 use launch::http_proxy::Fault;
 
 use super::BenchScenarioRunner;

@@ -3,9 +3,9 @@
 //! A JVM is warmed up for a scenario just before its runs, since another load makes it discard compiled code. The
 //! tables mark each JVM for which no warm-up of the scenario ended steady.
 
-use benches::Result;
-use benches::clock::Nanos;
-use benches::produce::ProduceBenchOptions;
+use generator::Result;
+use generator::clock::Nanos;
+use generator::produce::ProduceBenchOptions;
 
 use super::BenchScenarioRunner;
 use crate::compared_server::BenchServerUnderTest;

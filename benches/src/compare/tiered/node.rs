@@ -4,11 +4,11 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use benches::admin_client::{BenchAdminClient, BenchOffsetSpec};
-use benches::clock::Nanos;
-use benches::process_cost::ProcessResourceUsage;
-use benches::produce::{self, ProduceBenchOptions, ProduceBenchReport};
-use benches::{BenchError, IoErrorContextExt, Result};
+use generator::admin_client::{BenchAdminClient, BenchOffsetSpec};
+use generator::clock::Nanos;
+use generator::process_cost::ProcessResourceUsage;
+use generator::produce::{self, ProduceBenchOptions, ProduceBenchReport};
+use generator::{BenchError, IoErrorContextExt, Result};
 
 use crate::broker::{BenchBroker, BenchBrokerExtraConfig, free_address};
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};

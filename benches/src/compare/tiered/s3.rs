@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::{io, thread};
 
-use benches::{IoErrorContextExt, Result};
+use generator::{IoErrorContextExt, Result};
 use launch::http_proxy::HttpProxy;
 use launch::seaweedfs::SeaweedFs;
 use rustix::fs::{Advice, fadvise};

@@ -3,11 +3,11 @@
 use std::ops::Range;
 use std::thread;
 
-use benches::admin_client::{BenchAdminClient, BenchOffsetSpec};
-use benches::clock::Nanos;
-use benches::process_cost::BenchCpuAndMemoryCost;
-use benches::produce::ProduceBenchOptions;
-use benches::{BenchError, Result};
+use generator::admin_client::{BenchAdminClient, BenchOffsetSpec};
+use generator::clock::Nanos;
+use generator::process_cost::BenchCpuAndMemoryCost;
+use generator::produce::ProduceBenchOptions;
+use generator::{BenchError, Result};
 use protocol::batch::BatchView;
 
 use super::TieredOptions;

@@ -4,7 +4,7 @@ use super::most_similar;
 
 macro_rules! with_toml {
     ($($name:literal,)*) => {
-        &[$(($name, include_str!(concat!("../../workloads/", $name, ".toml"))),)*]
+        &[$(($name, include_str!(concat!("../../../workloads/", $name, ".toml"))),)*]
     };
 }
 

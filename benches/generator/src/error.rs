@@ -70,7 +70,8 @@ impl BenchError {
         Self::TimedOut { doing, seconds }
     }
 
-    pub(crate) fn io(doing: String, source: io::Error) -> Self {
+    /// The error of a call to the operating system.
+    pub fn io(doing: String, source: io::Error) -> Self {
         Self::Io { doing, source }
     }
 

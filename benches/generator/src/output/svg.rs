@@ -12,7 +12,7 @@ pub use lines::{SvgLinePlot, SvgPlotLine};
 
 use crate::output::markup::escaped;
 
-pub(super) const PLOT_STYLE: &str = include_str!("../../assets/plot.css");
+pub(super) const PLOT_STYLE: &str = include_str!("../../../assets/plot.css");
 const FILE_WIDTH: f64 = 840.0;
 const FILE_MARGIN: f64 = 24.0;
 /// The y below the title of a file.

@@ -145,11 +145,7 @@ impl BenchAdminClient {
     }
 
     /// The highest of these versions of an API that the broker supports.
-    pub(crate) fn negotiate(
-        &self,
-        key: ApiKey,
-        versions: RangeInclusive<i16>,
-    ) -> Result<VersionedApi> {
+    pub fn negotiate(&self, key: ApiKey, versions: RangeInclusive<i16>) -> Result<VersionedApi> {
         let (oldest, newest) = versions.into_inner();
         if let Some(offered) = self.versions.iter().find(|api| api.api_key == key.code()) {
             let version = offered.max_version.min(newest);
@@ -313,7 +309,7 @@ impl BenchAdminClient {
     }
 
     /// Waits until `key` has a coordinator. The first request creates the coordinators' topic.
-    pub(crate) fn wait_for_coordinator(&mut self, of: CoordinatorType, key: &str) -> Result<()> {
+    pub fn wait_for_coordinator(&mut self, of: CoordinatorType, key: &str) -> Result<()> {
         let request = FindCoordinatorRequest {
             key: key.into(),
             key_type: of as i8,
@@ -390,8 +386,8 @@ impl UndecodedAdminResponse {
     }
 }
 
-/// Repeats a request while it is rejected with a retriable error, until `LEADERS_WITHIN` after `begun`.
-pub(crate) fn retry<T>(begun: Nanos, mut request: impl FnMut() -> Result<T>) -> Result<T> {
+/// Repeats a request while it is rejected with a retriable error, until 30 s after `begun`.
+pub fn retry<T>(begun: Nanos, mut request: impl FnMut() -> Result<T>) -> Result<T> {
     loop {
         match request() {
             Err(error @ BenchError::Rejected { .. })

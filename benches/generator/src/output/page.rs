@@ -12,9 +12,9 @@ use crate::output::tables::{
     BenchReportCell, BenchReportTable, BenchTableContent, BenchVerdictKind, LATENCY_KINDS, positive,
 };
 
-const PAGE_STYLE: &str = include_str!("../../assets/page.css");
-const SCRIPT: &str = include_str!("../../assets/page.js");
-const ICON: &str = include_str!("../../../server/console/assets/icon.svg");
+const PAGE_STYLE: &str = include_str!("../../../assets/page.css");
+const SCRIPT: &str = include_str!("../../../assets/page.js");
+const ICON: &str = include_str!("../../../../server/console/assets/icon.svg");
 const PLOT_WIDTH: f64 = 560.0;
 const PLOT_HEIGHT: f64 = 270.0;
 

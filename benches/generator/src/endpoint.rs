@@ -60,20 +60,20 @@ impl BrokerConnector {
     }
 
     /// Connects, and completes the TLS handshake and the login. The socket is blocking.
-    pub(crate) fn connect(&self) -> io::Result<PlaintextOrTlsClientStream> {
+    pub fn connect(&self) -> io::Result<PlaintextOrTlsClientStream> {
         let socket = self.socket()?;
         self.connector
             .establish(socket, &self.host, CLIENT_ID, &|_| false)
     }
 
     /// Prepares handshake and login on a connected socket, and leaves them to the caller. The socket is not blocking.
-    pub(crate) fn begin_setup(&self, socket: TcpStream) -> io::Result<PlaintextOrTlsClientStream> {
+    pub fn begin_setup(&self, socket: TcpStream) -> io::Result<PlaintextOrTlsClientStream> {
         socket.set_nonblocking(true)?;
         self.connector.begin(socket, &self.host, CLIENT_ID)
     }
 
     /// Connects, and sends nothing.
-    pub(crate) fn socket(&self) -> io::Result<TcpStream> {
+    pub fn socket(&self) -> io::Result<TcpStream> {
         let socket = TcpStream::connect_timeout(&self.address, self.timeout)?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(self.timeout))?;

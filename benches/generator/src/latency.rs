@@ -14,7 +14,7 @@ use crate::clock::Nanos;
 pub(crate) const LATENCY_NS_MAX: u64 = 600_000_000_000;
 
 #[derive(Clone)]
-pub(crate) struct LatencyHistogram(Histogram<u64>);
+pub struct LatencyHistogram(Histogram<u64>);
 
 impl Default for LatencyHistogram {
     fn default() -> Self {
@@ -24,10 +24,12 @@ impl Default for LatencyHistogram {
 }
 
 impl LatencyHistogram {
+    /// Counts one latency.
     pub fn record(&mut self, latency: Nanos) {
         self.0.saturating_record(latency.0);
     }
 
+    /// Counts a latency `count` times.
     pub fn record_many(&mut self, latency: Nanos, count: u64) {
         self.0.saturating_record_n(latency.0, count);
     }

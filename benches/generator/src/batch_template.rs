@@ -67,10 +67,14 @@ struct BenchPrecomputedRecordBatch {
 
 /// What the header of a batch says about its producer.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct BenchBatchProducerFields {
+pub struct BenchBatchProducerFields {
+    /// The producer id, or -1.
     pub id: i64,
+    /// The epoch of that id.
     pub epoch: i16,
+    /// The sequence number of the first record.
     pub base_sequence: i32,
+    /// Whether the batch is part of a transaction.
     pub is_transactional: bool,
 }
 
@@ -85,10 +89,12 @@ impl BenchBatchProducerFields {
 }
 
 /// A batch to send: its header, and a prefix of shared records.
-pub(crate) struct BenchOutgoingRecordBatch {
+pub struct BenchOutgoingRecordBatch {
+    /// The header with its CRC.
     pub header: [u8; BATCH_OVERHEAD],
     /// The shared bytes, of which the batch contains the first `records_bytes`.
     pub records: Arc<[u8]>,
+    /// The size of the records in bytes.
     pub records_bytes: usize,
 }
 
@@ -162,7 +168,7 @@ impl BenchRecordBatchTemplate {
     }
 
     /// A batch of a template without keys, with the current time as the timestamp.
-    pub(crate) fn batch_of(
+    pub fn batch_of(
         &self,
         records: u32,
         producer: BenchBatchProducerFields,
@@ -306,10 +312,23 @@ fn patch(header: &mut [u8; BATCH_OVERHEAD], producer: BenchBatchProducerFields) 
 
 /// The contribution of each bit of a CRC after `len` more bytes.
 fn header_bits(len: usize) -> [u32; 32] {
+    // The highest bit stands for x^0. A byte multiplies by x^8, which is squared for each digit of `len`.
+    let (mut product, mut factor) = (1 << 31, 1 << 23);
+    for digit in 0..usize::BITS - len.leading_zeros() {
+        let bits = multiples(factor);
+        if len >> digit & 1 == 1 {
+            product = combine(&bits, product);
+        }
+        factor = combine(&bits, factor);
+    }
+    multiples(product)
+}
+
+/// `factor` times each bit of a CRC. Each bit stands for x times the one above.
+fn multiples(factor: u32) -> [u32; 32] {
     /// CRC-32C's polynomial, reflected.
     const POLYNOMIAL: u32 = 0x82f6_3b78;
-    // Combining is slow. The highest bit stands for x^0, and each lower one for x times the one above.
-    let mut bits = [crc32c::crc32c_combine(1 << 31, 0, len); 32];
+    let mut bits = [factor; 32];
     for bit in (0..31).rev() {
         bits[bit] = (bits[bit + 1] >> 1) ^ ((bits[bit + 1] & 1) * POLYNOMIAL);
     }

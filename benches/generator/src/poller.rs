@@ -28,14 +28,18 @@ pub enum PollInterest {
     ReadWrite,
 }
 
+/// The events of one socket.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadySocket {
+    /// What the socket was added with.
     pub token: u64,
     /// Whether it can be read. This includes closed and failed connections.
     pub readable: bool,
+    /// Whether its send buffer has room.
     pub writable: bool,
 }
 
+/// An epoll instance with a timer.
 pub struct EpollPoller {
     epoll: OwnedFd,
     /// Edge-triggered, so it is never read.
@@ -43,6 +47,7 @@ pub struct EpollPoller {
 }
 
 impl EpollPoller {
+    /// Creates an instance without sockets.
     pub fn new() -> io::Result<Self> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let timer = timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?;
@@ -62,11 +67,13 @@ impl EpollPoller {
         Ok(epoll::add(&self.epoll, socket, data, flags(interest))?)
     }
 
+    /// Replaces the token and the interest of a socket.
     pub fn change(&self, socket: impl AsFd, token: u64, interest: PollInterest) -> io::Result<()> {
         let data = epoll::EventData::new_u64(token);
         Ok(epoll::modify(&self.epoll, socket, data, flags(interest))?)
     }
 
+    /// Stops reporting the events of a socket.
     pub fn remove(&self, socket: impl AsFd) -> io::Result<()> {
         Ok(epoll::delete(&self.epoll, socket)?)
     }

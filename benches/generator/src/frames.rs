@@ -6,6 +6,7 @@ use protocol::wire::{DecodeError, EncodeError, EncodedFrame, WireDecoder, WireEn
 
 use crate::{BenchError, Result};
 
+/// The `client.id` of all requests.
 pub const CLIENT_ID: &str = "chiplog-bench";
 
 /// The `decode` function of a message, which takes its version.
@@ -14,11 +15,14 @@ pub type DecodeFn<'a, T> = fn(&mut WireDecoder<'a>, i16) -> Result<T, DecodeErro
 /// An API in the version that a request and its response use.
 #[derive(Clone, Copy)]
 pub struct VersionedApi {
+    /// The key in the header of a request.
     pub key: ApiKey,
+    /// The version of both the request and the response.
     pub version: i16,
 }
 
 impl VersionedApi {
+    /// Does not check that the API has this version.
     pub fn new(key: ApiKey, version: i16) -> Self {
         Self { key, version }
     }
@@ -67,6 +71,7 @@ impl VersionedApi {
         body(&mut decoder, version).map_err(wrap)
     }
 
+    /// Adds the API and its version to the error.
     pub fn decode_error(self, source: DecodeError) -> BenchError {
         let doing = format!("reading {:?} v{}", self.key, self.version);
         BenchError::Decode { doing, source }

@@ -340,7 +340,7 @@ fn options_change_a_workload_and_are_noted() {
 
 #[test]
 fn every_file_of_the_folder_is_built_in_and_valid() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("workloads");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../workloads");
     assert_eq!(
         fs::read_dir(folder).unwrap().count(),
         built_in::names().count()
@@ -355,7 +355,7 @@ fn every_file_of_the_folder_is_built_in_and_valid() {
 
 #[test]
 fn the_manual_has_every_key_and_a_valid_example() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/bench.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/bench.md");
     let manual = fs::read_to_string(path).unwrap();
     for key in settings::KEYS {
         let name = key.rsplit('.').next().unwrap();

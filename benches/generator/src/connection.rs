@@ -22,12 +22,14 @@ const FRAME_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// Bytes in a connection's send queue.
 pub enum BenchSendChunk {
+    /// Bytes of one request.
     Owned(Vec<u8>),
     /// A range of bytes that several requests share.
     Shared(Arc<[u8]>, Range<usize>),
 }
 
 impl BenchSendChunk {
+    /// The bytes to send.
     pub fn bytes(&self) -> &[u8] {
         match self {
             Self::Owned(bytes) => bytes,
@@ -39,6 +41,7 @@ impl BenchSendChunk {
 /// Whether all queued bytes were sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SocketFlushStatus {
+    /// The queue is empty.
     All,
     /// The send buffer of the socket is full.
     Partly,
@@ -47,9 +50,11 @@ pub enum SocketFlushStatus {
 /// The result of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SocketReadStatus {
+    /// Bytes were received.
     Some,
     /// No bytes are available.
     Nothing,
+    /// The peer has closed the connection.
     Closed,
 }
 
@@ -65,10 +70,12 @@ pub struct BenchConnection {
 }
 
 impl BenchConnection {
+    /// Connects and logs in, and blocks meanwhile.
     pub fn open(broker: &BrokerConnector) -> io::Result<Self> {
         Self::new(broker.connect()?)
     }
 
+    /// Uses a connected socket, without TLS.
     pub fn over(socket: TcpStream) -> io::Result<Self> {
         socket.set_nodelay(true)?;
         Self::new(PlaintextOrTlsClientStream::plain(socket))

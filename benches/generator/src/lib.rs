@@ -1,0 +1,32 @@
+//! The load generator of `chiplog bench`, with its workloads and reports.
+//!
+//! It uses only Kafka's protocol, so that all brokers are measured in the same way.
+
+#![forbid(unsafe_code)]
+
+pub mod admin_client;
+pub mod batch_template;
+pub mod client_properties;
+pub mod clock;
+pub mod connection;
+pub mod consume;
+pub mod driver;
+pub mod endpoint;
+mod error;
+pub mod frames;
+pub mod latency;
+mod measurement_window;
+pub mod median;
+pub mod output;
+mod payload;
+pub mod poller;
+pub mod process_cost;
+pub mod produce;
+pub mod rate_search;
+pub mod results;
+mod schedule;
+pub mod steadiness;
+pub mod target_comparison;
+pub mod workload;
+
+pub use error::{BenchError, IoErrorContextExt, Result};
