@@ -180,6 +180,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "benches",
         &[
             "protocol",
+            "security",
             "ring",
             "engine",
             "client",

@@ -1,60 +1,54 @@
-//! Administrative requests before and after a run: finding leaders, creating and deleting topics,
-//! offsets, producer ids. It uses one blocking connection with one request at a time.
+//! Administrative requests before and after a run: finding leaders, creating topics, offsets, producer ids.
+//!
+//! They use one connection of the crate `client`. Its cluster client is of no use here: it would retry and print
+//! warnings, where a run must count the error or fail.
 
-mod access;
-mod fetch;
 mod leader_map;
-mod leaders;
 mod topics;
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
-use client::{CoordinatorType, ToolClientRequest};
+use client::{
+    CoordinatorType, ToolBrokerConnection, ToolClientError, ToolClientRequest, ToolResponseTimeouts,
+};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
-use protocol::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use protocol::messages::find_coordinator::FindCoordinatorRequest;
-use protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use protocol::messages::init_producer_id::InitProducerIdRequest;
 use protocol::messages::list_offsets::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use protocol::wire::{EncodeError, WireEncoder};
-use security::connector::{ClientSecurityConnector, PlaintextOrTlsClientStream};
+use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use security::connector::ClientSecurityConnector;
 
 use crate::clock::Nanos;
 use crate::endpoint::{BrokerConnector, SOCKET_TIMEOUT};
-use crate::frames::{self, DecodeFn, VersionedApi};
-use crate::{BenchError, IoErrorContextExt, Result};
-pub use access::{BenchAclPermissionType, BenchTopicAcl};
+use crate::frames::VersionedApi;
+use crate::{BenchError, Result};
 pub(crate) use leader_map::BenchLeaderMap;
-pub use leaders::{LiveBrokersView, PartitionLeaderStatus, PartitionName};
 pub use topics::BenchTopicSpec;
 
-/// The timeout of a response.
-const RESPONSE_TIMEOUT: Duration = SOCKET_TIMEOUT;
-/// The maximum size of a response.
-const RESPONSE_BYTES_MAX: usize = 1 << 30;
+/// The `timeout_ms` of requests that have one.
+pub const REQUEST_TIMEOUT_MS: i32 = SOCKET_TIMEOUT.as_millis() as i32;
+/// A signal ends the load, and no request: the run still checks and reports its records.
+const GRACE_AFTER_SIGNAL: Duration = Duration::MAX;
 /// The timeout for the leaders of a new topic.
 const LEADERS_WITHIN: Nanos = Nanos(30_000_000_000);
 /// The time for a broker to learn of a topic that another client has just created.
 const TOPIC_KNOWN_WITHIN: Nanos = Nanos(1_500_000_000);
 /// The delay between attempts.
 const POLL_INTERVAL: Nanos = Nanos(20_000_000);
-/// The version of ApiVersions, which brokers support since Kafka 2.4.
-const API_VERSIONS_VERSION: i16 = 3;
 
 /// A connection to a broker of the cluster.
 pub struct BenchAdminClient {
-    stream: PlaintextOrTlsClientStream,
+    connection: ToolBrokerConnection,
     broker: BrokerConnector,
-    versions: Vec<ApiVersion>,
-    correlation: i32,
 }
 
 /// A topic with the leaders of its partitions.
@@ -127,16 +121,10 @@ impl BenchAdminClient {
     /// Connects to a broker and requests its API versions.
     pub fn connect_to(broker: impl Into<BrokerConnector>) -> Result<Self> {
         let broker = broker.into();
-        let mut cluster = Self {
-            stream: broker
-                .connect()
-                .context(format!("connecting to {broker}"))?,
-            broker,
-            versions: Vec::new(),
-            correlation: 0,
-        };
-        cluster.versions = cluster.api_versions()?;
-        Ok(cluster)
+        let opened = broker.open_for_requests(GRACE_AFTER_SIGNAL);
+        let failed = |error| failure(format!("connecting to {broker}"), &broker, error);
+        let connection = opened.map_err(failed)?;
+        Ok(Self { connection, broker })
     }
 
     /// Checks that a broker responds to ApiVersions.
@@ -147,23 +135,46 @@ impl BenchAdminClient {
     /// The highest of these versions of an API that the broker supports.
     pub fn negotiate(&self, key: ApiKey, versions: RangeInclusive<i16>) -> Result<VersionedApi> {
         let (oldest, newest) = versions.into_inner();
-        if let Some(offered) = self.versions.iter().find(|api| api.api_key == key.code()) {
-            let version = offered.max_version.min(newest);
-            if version >= oldest.max(offered.min_version) {
-                return Ok(VersionedApi::new(key, version));
-            }
-        }
-        Err(BenchError::Unusable(format!(
-            "{} offers no version of {key:?} between {oldest} and {newest}",
-            self.broker
-        )))
+        let version = self.connection.version_within(key, oldest, newest);
+        let version = version.map_err(|error| self.request_failure(key, error))?;
+        Ok(VersionedApi::new(key, version))
     }
 
     /// Sends a request in the newest version that both sides support, and returns the response.
     pub fn call<R: ToolClientRequest>(&mut self, request: &R) -> Result<R::Response> {
-        let api = self.negotiate(R::KEY, R::OLDEST..=R::NEWEST)?;
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        api.read_response(&frame.bytes, frame.correlation, R::decode)
+        let limits = ToolResponseTimeouts {
+            timeout: self.broker.timeout(),
+            grace: GRACE_AFTER_SIGNAL,
+        };
+        let response = self.connection.send_within(limits, request, R::OLDEST);
+        response.map_err(|error| self.request_failure(R::KEY, error))
+    }
+
+    fn request_failure(&self, key: ApiKey, error: ToolClientError) -> BenchError {
+        failure(
+            format!("asking {} for {key:?}", self.broker),
+            &self.broker,
+            error,
+        )
+    }
+
+    /// Connects to the controller: in a cluster with ZooKeeper no other broker creates topics. Without a known
+    /// controller it is this broker again.
+    pub fn controller(&mut self) -> Result<Self> {
+        let response = self.brokers()?;
+        let mut brokers = response.brokers.iter();
+        match brokers.find(|it| it.node_id == response.controller_id) {
+            Some(it) => Self::connect_to(self.broker.peer(&it.host, it.port)?),
+            None => Self::connect_to(self.broker.clone()),
+        }
+    }
+
+    /// The metadata without topics.
+    pub fn brokers(&mut self) -> Result<MetadataResponse<'static>> {
+        self.call(&MetadataRequest {
+            topics: Some(Vec::new()),
+            ..MetadataRequest::default()
+        })
     }
 
     /// Waits until all partitions of a topic have leaders, and returns the topic.
@@ -201,7 +212,7 @@ impl BenchAdminClient {
             allow_auto_topic_creation: api.version < 4,
             ..MetadataRequest::default()
         };
-        let response = self.metadata(&request)?;
+        let response = self.call(&request)?;
         let doing = || format!("looking up the topic {name}");
         let Some(topic) = response.topics.first() else {
             return Err(BenchError::Broken(format!(
@@ -272,15 +283,14 @@ impl BenchAdminClient {
         };
         let request = ListOffsetsRequest {
             replica_id: -1,
+            timeout_ms: REQUEST_TIMEOUT_MS,
             topics: vec![ListOffsetsTopic {
                 name: topic.name.clone().into(),
                 partitions: partitions.iter().map(partition).collect(),
             }],
             ..ListOffsetsRequest::default()
         };
-        let api = self.negotiate(ApiKey::ListOffsets, 1..=9)?;
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        let response = frame.decode(ListOffsetsResponse::decode)?;
+        let response = self.call(&request)?;
         for result in response.topics.iter().flat_map(|topic| &topic.partitions) {
             let index = result.partition_index;
             let doing = || format!("asking for the offsets of {}-{index}", topic.name);
@@ -298,10 +308,8 @@ impl BenchAdminClient {
             transaction_timeout_ms: 60_000,
             ..Default::default()
         };
-        let api = self.negotiate(ApiKey::InitProducerId, 0..=4)?;
         retry(Nanos::now(), || {
-            let frame = self.send(api, |out| request.encode(out, api.version))?;
-            let response = frame.decode(InitProducerIdResponse::decode)?;
+            let response = self.call(&request)?;
             let doing = || "asking for a producer id".to_owned();
             BenchError::rejected(doing, response.error_code)?;
             Ok((response.producer_id, response.producer_epoch))
@@ -320,69 +328,31 @@ impl BenchAdminClient {
             BenchError::rejected(|| format!("finding the coordinator of {key}"), code)
         })
     }
+}
 
-    fn api_versions(&mut self) -> Result<Vec<ApiVersion>> {
-        let request = ApiVersionsRequest {
-            client_software_name: frames::CLIENT_ID.into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-        };
-        let api = VersionedApi::new(ApiKey::ApiVersions, API_VERSIONS_VERSION);
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        let response = frame.decode(ApiVersionsResponse::decode)?;
-        BenchError::rejected(
-            || "asking for the API versions".to_owned(),
-            response.error_code,
-        )?;
-        Ok(response.api_keys)
-    }
-
-    /// Sends a request and waits for its response.
-    fn send(
-        &mut self,
-        api: VersionedApi,
-        body: impl FnOnce(&mut WireEncoder) -> Result<(), EncodeError>,
-    ) -> Result<UndecodedAdminResponse> {
-        self.correlation += 1;
-        let request = api.write_request(self.correlation, body)?;
-        self.exchange(api, &request.bytes)
-    }
-
-    fn exchange(&mut self, api: VersionedApi, request: &[u8]) -> Result<UndecodedAdminResponse> {
-        let (address, correlation) = (self.broker.address, self.correlation);
-        let doing = || format!("asking {address} for {:?}", api.key);
-        let stream = &mut self.stream;
-        if stream
-            .reauthenticate_at()
-            .is_some_and(|due| due <= Instant::now())
-        {
-            stream.reauthenticate(&|_| false).context(doing())?;
+/// Converts an error of the connection to `broker`.
+fn failure(doing: String, broker: &BrokerConnector, error: ToolClientError) -> BenchError {
+    match error {
+        ToolClientError::Connection { source, .. } if source.kind() == ErrorKind::TimedOut => {
+            BenchError::timed_out(doing, Nanos::from_seconds(broker.timeout().as_secs_f64()))
         }
-        let timeout = Nanos::from_seconds(self.broker.timeout().as_secs_f64());
-        let failed = |error: io::Error| match error.kind() {
-            ErrorKind::WouldBlock => BenchError::timed_out(doing(), timeout),
-            _ => BenchError::io(doing(), error),
-        };
-        stream.send_frame(request).map_err(failed)?;
-        let bytes = stream.receive_frame(RESPONSE_BYTES_MAX, &|_| false);
-        let bytes = bytes.map_err(failed)?;
-        Ok(UndecodedAdminResponse {
-            bytes,
-            api,
-            correlation,
-        })
-    }
-}
-
-/// A response that is not decoded yet; the decoded message borrows from it.
-struct UndecodedAdminResponse {
-    bytes: Vec<u8>,
-    api: VersionedApi,
-    correlation: i32,
-}
-
-impl UndecodedAdminResponse {
-    fn decode<'a, T>(&'a self, body: DecodeFn<'a, T>) -> Result<T> {
-        self.api.read_response(&self.bytes, self.correlation, body)
+        ToolClientError::Connection { source, .. } => BenchError::io(
+            doing,
+            Arc::try_unwrap(source).unwrap_or_else(io::Error::other),
+        ),
+        ToolClientError::Authentication { source, .. } => BenchError::io(doing, source.into()),
+        ToolClientError::Rejected { code, .. } => BenchError::Rejected { doing, code },
+        ToolClientError::Decode { source, .. } => BenchError::Decode { doing, source },
+        ToolClientError::Encode { source, .. } => BenchError::Encode { doing, source },
+        ToolClientError::Unsupported {
+            key,
+            oldest,
+            newest,
+            ..
+        } => BenchError::Unusable(format!(
+            "{broker} offers no version of {key:?} between {oldest} and {newest}"
+        )),
+        other => BenchError::Unusable(format!("{doing}: {other}")),
     }
 }
 

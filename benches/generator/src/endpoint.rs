@@ -6,6 +6,7 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
+use client::{ClientResult, ToolBrokerConnection, ToolClientSettings};
 use security::connector::{ClientSecurityConnector, PlaintextOrTlsClientStream, host_of};
 
 use crate::frames::CLIENT_ID;
@@ -64,6 +65,23 @@ impl BrokerConnector {
         let socket = self.socket()?;
         self.connector
             .establish(socket, &self.host, CLIENT_ID, &|_| false)
+    }
+
+    /// Opens a connection for single requests. Its waits end `grace` after a signal.
+    pub(crate) fn open_for_requests(&self, grace: Duration) -> ClientResult<ToolBrokerConnection> {
+        let settings = ToolClientSettings {
+            client_id: CLIENT_ID.to_owned(),
+            connector: self.connector.clone(),
+            request_timeout: self.timeout,
+            connect_timeout: self.timeout,
+            // A single connection does not retry.
+            api_timeout: self.timeout,
+            election_timeout: Duration::ZERO,
+            retry_backoff: Duration::ZERO,
+            retry_backoff_longest: Duration::ZERO,
+        };
+        let address = self.address.to_string();
+        ToolBrokerConnection::open_with_certificate_host(&address, &self.host, &settings, grace)
     }
 
     /// Prepares handshake and login on a connected socket, and leaves them to the caller. The socket is not blocking.

@@ -13,6 +13,7 @@ use crate::clock::Nanos;
 /// Ten minutes, which is more than any timeout.
 pub(crate) const LATENCY_NS_MAX: u64 = 600_000_000_000;
 
+/// Latencies with three significant digits.
 #[derive(Clone)]
 pub struct LatencyHistogram(Histogram<u64>);
 
@@ -47,6 +48,7 @@ impl LatencyHistogram {
         buckets.map(|it| (Nanos(it.value_iterated_to()), it.count_at_value()))
     }
 
+    /// The count, the mean and the percentiles.
     pub fn summary(&self) -> LatencyPercentiles {
         let at = |quantile: f64| Nanos(self.0.value_at_quantile(quantile));
         LatencyPercentiles {

@@ -6,10 +6,11 @@ use std::net::SocketAddr;
 use std::thread;
 
 use generator::Result;
-use generator::admin_client::{BenchAdminClient, PartitionName};
+use generator::admin_client::BenchAdminClient;
 use generator::clock::Nanos;
 
 use crate::cluster::{BROKERS, ThreeBrokerBenchCluster, reach};
+use crate::cluster_requests::{ClusterRequests, PartitionName};
 
 /// The pause between two attempts is 5 ms and 5 µs for each partition of the cluster, because describing them
 /// takes processor time from the brokers. It limits the precision: 10 ms with 1,000 partitions.

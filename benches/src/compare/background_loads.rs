@@ -11,6 +11,7 @@ use crate::broker::BenchBroker;
 use crate::cleaner_impact::cleaner_seconds;
 use crate::go_client::{GoClient, Load};
 use crate::load_client::{offset_sum, prepare_topic};
+use crate::topic_requests::TopicRequests;
 use crate::workloads::{NamedMetrics, PARTITIONS};
 
 /// The consumer and the producer have these parts of the measured load's rate.

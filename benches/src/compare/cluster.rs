@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use generator::admin_client::{BenchAdminClient, BenchTopicSpec, PartitionLeaderStatus};
+use generator::admin_client::{BenchAdminClient, BenchTopicSpec};
 use generator::clock::Nanos;
 use generator::{BenchError, IoErrorContextExt, Result};
 use rustix::process::Signal;
@@ -12,8 +12,10 @@ use crate::broker::{
     BenchBroker, BenchBrokerBinaryAndSettings, BenchBrokerExtraConfig, BenchClusterMemberConfig,
     BenchMetadataAddress, free_address,
 };
+use crate::cluster_requests::{ClusterRequests, PartitionLeaderStatus};
 use crate::kafka_process::{BenchKRaftController, KafkaMajorVersion};
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
+use crate::topic_requests::TopicRequests;
 use crate::zookeeper::BenchZooKeeper;
 
 /// The ids of the brokers. The first one starts first, and so is the first controller with ZooKeeper.

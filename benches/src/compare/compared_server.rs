@@ -15,6 +15,7 @@ use crate::child_process::CpuAffinity;
 use crate::floor_process::{MinimalBenchServerKind, MinimalBenchServerProcess};
 use crate::load_client::{ComparedLoadClient, ComparedProduceResult};
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
+use crate::topic_requests::TopicRequests;
 use crate::workloads::{CONSUME_PASSES, NamedMetrics, PARTITIONS};
 
 /// A participant of the comparison.

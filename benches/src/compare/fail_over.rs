@@ -16,6 +16,7 @@ use crate::cluster::{
     BROKERS, BenchClusterMetadataServer, BenchPartitionLeaderPlacement, ThreeBrokerBenchCluster,
     reach,
 };
+use crate::cluster_requests::ClusterRequests;
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::workloads::NamedMetrics;
 

@@ -8,11 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use clap::{Args, value_parser};
-use generator::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, PartitionName};
+use generator::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopicSpec};
 use generator::clock::Nanos;
 use generator::{BenchError, IoErrorContextExt, Result};
 
 use crate::broker::{BenchBroker, BenchBrokerBinaryAndSettings};
+use crate::cluster_requests::{ClusterRequests, PartitionName};
 use crate::loop_disk::LoopDeviceMount;
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::summary::BenchMetricMedianAndRange;

@@ -4,6 +4,7 @@
 //! scenario then runs several times, alternating between the participants, so that disturbances
 //! affect all of them. The program only stops processes and deletes data of its own.
 
+mod access_requests;
 mod availability_probe;
 mod background_loads;
 mod binary_cache;
@@ -12,6 +13,7 @@ mod burst_process;
 mod child_process;
 mod cleaner_impact;
 mod cluster;
+mod cluster_requests;
 mod commands;
 mod compared_server;
 mod fail_over;
@@ -39,6 +41,7 @@ mod secured_server;
 mod shard_threads;
 mod summary;
 mod tiered;
+mod topic_requests;
 mod workloads;
 mod zookeeper;
 

@@ -15,6 +15,7 @@ use rustix::process::Signal;
 
 use crate::availability_probe::PartitionWriteAvailabilityProbe;
 use crate::cluster::{BROKERS, BenchPartitionLeaderPlacement, ThreeBrokerBenchCluster, reach};
+use crate::cluster_requests::ClusterRequests;
 use crate::fail_over::{grow, kill, resident_mib_max};
 use crate::heartbeat_proxy::LastBrokerHeartbeat;
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};

@@ -11,6 +11,7 @@ use generator::endpoint::BrokerConnector;
 use generator::{BenchError, IoErrorContextExt, Result, client_properties};
 use protocol::scram_formatter::ScramMechanism;
 
+use crate::access_requests::AccessRequests;
 use crate::broker::{BenchBrokerExtraConfig, free_address};
 use crate::compared_server::{BenchClientConnectionSettings, BenchServerUnderTest};
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};

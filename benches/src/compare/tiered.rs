@@ -1,5 +1,6 @@
 //! What the scenarios of tiered storage use: their sizes, brokers with a store, and a topic that is only in it.
 
+mod fetch;
 pub mod node;
 pub mod s3;
 pub mod topic;

@@ -101,7 +101,8 @@ impl ToolBrokerConnection {
         self.version_within(E::KEY, oldest.max(E::OLDEST), E::NEWEST)
     }
 
-    fn version_within(&self, key: ApiKey, oldest: i16, newest: i16) -> ClientResult<i16> {
+    /// Returns the newest of these versions that the broker supports.
+    pub fn version_within(&self, key: ApiKey, oldest: i16, newest: i16) -> ClientResult<i16> {
         let offered = self.versions.iter().find(|api| api.api_key == key.code());
         let agreed = offered.and_then(|api| {
             let newest = api.max_version.min(newest);

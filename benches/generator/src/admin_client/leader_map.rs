@@ -39,7 +39,7 @@ impl BenchAdminClient {
             ..MetadataRequestTopic::default()
         };
         let version = self.negotiate(ApiKey::Metadata, 1..=12)?.version;
-        let response = self.metadata(&MetadataRequest {
+        let response = self.call(&MetadataRequest {
             topics: Some(topics.iter().map(topic).collect()),
             allow_auto_topic_creation: version < 4,
             ..MetadataRequest::default()

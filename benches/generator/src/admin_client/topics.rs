@@ -1,25 +1,11 @@
-//! Creates, configures and deletes topics.
+//! Creates topics.
 
-use protocol::api::ApiKey;
 use protocol::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-    CreateTopicsResponse,
-};
-use protocol::messages::delete_topics::{
-    DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
-};
-use protocol::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse,
 };
 
-use super::{BenchAdminClient, RESPONSE_TIMEOUT};
+use super::{BenchAdminClient, REQUEST_TIMEOUT_MS};
 use crate::{BenchError, Result};
-
-/// The resource type of topics.
-const RESOURCE_TOPIC: i8 = 2;
-/// The operation that sets a configuration value.
-const OPERATION_SET: i8 = 0;
 
 /// A topic to create.
 #[derive(Clone, Debug)]
@@ -61,64 +47,15 @@ impl BenchAdminClient {
                 configs: topic.settings.iter().map(setting).collect(),
                 ..CreatableTopic::default()
             }],
-            timeout_ms: RESPONSE_TIMEOUT.as_millis() as i32,
+            timeout_ms: REQUEST_TIMEOUT_MS,
             ..CreateTopicsRequest::default()
         };
-        let api = self.negotiate(ApiKey::CreateTopics, 2..=7)?;
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        let response = frame.decode(CreateTopicsResponse::decode)?;
+        let response = self.call(&request)?;
         for result in &response.topics {
             BenchError::rejected(
                 || format!("creating the topic {}", topic.name),
                 result.error_code,
             )?;
-        }
-        Ok(())
-    }
-
-    /// Changes the configuration of a topic.
-    pub fn set_topic_config(&mut self, topic: &str, name: &str, value: &str) -> Result<()> {
-        let api = self.negotiate(ApiKey::IncrementalAlterConfigs, 0..=1)?;
-        let request = IncrementalAlterConfigsRequest {
-            resources: vec![AlterConfigsResource {
-                resource_type: RESOURCE_TOPIC,
-                resource_name: topic.into(),
-                configs: vec![AlterableConfig {
-                    name: name.into(),
-                    config_operation: OPERATION_SET,
-                    value: Some(value.into()),
-                }],
-            }],
-            validate_only: false,
-        };
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        let response = frame.decode(IncrementalAlterConfigsResponse::decode)?;
-        for result in &response.responses {
-            BenchError::rejected(|| format!("setting {name} of {topic}"), result.error_code)?;
-        }
-        Ok(())
-    }
-
-    /// Deletes a topic.
-    pub fn delete_topic(&mut self, name: &str) -> Result<()> {
-        let api = self.negotiate(ApiKey::DeleteTopics, 1..=6)?;
-        let by_name = DeleteTopicState {
-            name: Some(name.into()),
-            ..Default::default()
-        };
-        let (topics, topic_names) = match api.version {
-            6.. => (vec![by_name], Vec::new()),
-            _ => (Vec::new(), vec![name.into()]),
-        };
-        let request = DeleteTopicsRequest {
-            topics,
-            topic_names,
-            timeout_ms: RESPONSE_TIMEOUT.as_millis() as i32,
-        };
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        let response = frame.decode(DeleteTopicsResponse::decode)?;
-        for result in &response.responses {
-            BenchError::rejected(|| format!("deleting the topic {name}"), result.error_code)?;
         }
         Ok(())
     }

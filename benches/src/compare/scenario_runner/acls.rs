@@ -1,7 +1,6 @@
 //! The scenario that measures what 10,000 ACLs cost. Each run has new brokers, because a process keeps its
 //! memory layout.
 
-use generator::admin_client::{BenchAclPermissionType, BenchTopicAcl};
 use generator::clock::Nanos;
 use generator::produce::{PausableProduceBenchRun, ProduceBenchOptions};
 use generator::{BenchError, Result};
@@ -9,6 +8,7 @@ use protocol::error::ErrorCode;
 
 use super::BenchScenarioRunner;
 use super::alternating_slices::{BenchFeatureOverheadResult, alternate, in_order_of_run};
+use crate::access_requests::{AccessRequests, BenchAclPermissionType, BenchTopicAcl};
 use crate::broker::BenchBrokerExtraConfig;
 use crate::compared_server::BenchServerUnderTest;
 use crate::options::BrokerComparisonBenchParticipant;

@@ -18,6 +18,7 @@ use crate::scenario::BenchScenario::{
     self, Bulk, ColdRead, Keyed, KeyedLz4, KeyedReplicated, KeyedZstd, OneInFlight, Paced, Steady,
     SteadyMixed, SteadyReplicated,
 };
+use crate::topic_requests::TopicRequests;
 use crate::workloads::{NamedMetrics, PARTITIONS};
 
 const KEYED_PARTITIONS: u32 = 48;

@@ -8,6 +8,7 @@ use generator::produce::{ProduceBenchOptions, ProduceBenchReport};
 use generator::{IoErrorContextExt, Result};
 
 use super::BenchScenarioRunner;
+use crate::access_requests::AccessRequests;
 use crate::burst_process::during_bursts;
 use crate::compared_server::BenchServerUnderTest;
 use crate::machine;

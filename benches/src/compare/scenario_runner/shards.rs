@@ -3,11 +3,11 @@
 //! The placement is observed, not computed: one partition at a time gets a large record, and in each broker the shard
 //! that writes it to a file has that partition's replica.
 
-use generator::admin_client::PartitionLeaderStatus;
 use generator::{BenchError, IoErrorContextExt, Result};
 
 use super::BenchScenarioRunner;
 use crate::cluster::{BROKERS, BenchPartitionLeaderPlacement, ThreeBrokerBenchCluster};
+use crate::cluster_requests::{ClusterRequests, PartitionLeaderStatus};
 use crate::scenario::BenchScenario::{ReplicatedMax, Shards};
 use crate::shard_threads::{BrokerShardThreadsReading, BrokerShardUsage};
 use crate::workloads::{self, NamedMetrics};

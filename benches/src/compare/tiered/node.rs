@@ -10,6 +10,7 @@ use generator::process_cost::ProcessResourceUsage;
 use generator::produce::{self, ProduceBenchOptions, ProduceBenchReport};
 use generator::{BenchError, IoErrorContextExt, Result};
 
+use super::fetch::FetchConnection;
 use crate::broker::{BenchBroker, BenchBrokerExtraConfig, free_address};
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::scrape::scrape;
@@ -101,6 +102,10 @@ impl TieredNode {
 
     pub fn admin(&self) -> Result<BenchAdminClient> {
         BenchAdminClient::connect_to(self.broker.address)
+    }
+
+    pub fn consumer(&self) -> Result<FetchConnection> {
+        FetchConnection::open(self.broker.address)
     }
 
     pub fn offsets(&self, which: BenchOffsetSpec) -> Result<Vec<i64>> {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::thread;
 
-use generator::admin_client::{BenchAdminClient, BenchOffsetSpec};
+use generator::admin_client::BenchOffsetSpec;
 use generator::clock::Nanos;
 use generator::process_cost::BenchCpuAndMemoryCost;
 use generator::produce::ProduceBenchOptions;
@@ -11,7 +11,9 @@ use generator::{BenchError, Result};
 use protocol::batch::BatchView;
 
 use super::TieredOptions;
+use super::fetch::FetchConnection;
 use super::node::{TOPIC, TieredNode};
+use crate::topic_requests::TopicRequests;
 use crate::workloads::RECORD_BYTES;
 
 /// A consumer fails after this time without a record.
@@ -49,7 +51,7 @@ impl TieredTopic {
         let ends = node.offsets(BenchOffsetSpec::Latest)?;
         let (mut batches, mut bytes) = (vec![Vec::new(); ends.len()], 0);
         consume(
-            node.admin()?,
+            node.consumer()?,
             ends.iter().map(|end| 0..*end).collect(),
             |partition, batch| {
                 batches[partition].push(identity(batch));
@@ -70,7 +72,7 @@ impl TieredTopic {
     /// Empties the broker's cache. Then each consumer reads its own part of every partition.
     pub fn catch_up(&mut self, consumers: usize) -> Result<CatchUp> {
         self.node.empty_cache()?;
-        let clients = (0..consumers).map(|_| self.node.admin());
+        let clients = (0..consumers).map(|_| self.node.consumer());
         let clients = clients.collect::<Result<Vec<_>>>()?;
         let (downloaded, before, begun) = (
             self.node.downloaded_bytes()?,
@@ -129,7 +131,7 @@ fn identity(batch: &BatchView<'_>) -> (Range<i64>, u32) {
 
 /// Reads the offsets `unread` of each partition, and returns the longest time without a record.
 fn consume(
-    mut client: BenchAdminClient,
+    mut client: FetchConnection,
     mut unread: Vec<Range<i64>>,
     mut is_expected: impl FnMut(usize, &BatchView<'_>) -> bool,
 ) -> Result<Nanos> {

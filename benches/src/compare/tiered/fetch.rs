@@ -1,13 +1,38 @@
-//! Single fetches at chosen offsets.
+//! Single fetches at chosen offsets. The crate `client` would copy the records of each response, on the cores that
+//! the measured broker uses too.
 
+use std::net::SocketAddr;
+
+use generator::endpoint::BrokerConnector;
+use generator::frames::VersionedApi;
+use generator::{BenchError, IoErrorContextExt, Result};
 use protocol::api::ApiKey;
 use protocol::batch::{BatchError, BatchIter, BatchView};
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use security::connector::PlaintextOrTlsClientStream;
 
-use super::BenchAdminClient;
-use crate::{BenchError, Result};
+/// The last version that names topics.
+const FETCH: VersionedApi = VersionedApi {
+    key: ApiKey::Fetch,
+    version: 12,
+};
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
-impl BenchAdminClient {
+/// A blocking connection with one fetch at a time.
+pub struct FetchConnection {
+    stream: PlaintextOrTlsClientStream,
+    correlation: i32,
+}
+
+impl FetchConnection {
+    pub fn open(address: SocketAddr) -> Result<Self> {
+        let stream = BrokerConnector::from(address).connect();
+        Ok(Self {
+            stream: stream.context(format!("connecting to {address}"))?,
+            correlation: 0,
+        })
+    }
+
     /// Fetches from pairs of a partition and an offset with the default limits of Java's consumer, and passes each
     /// whole batch to `each` with its partition. Fails at any error of a partition.
     pub fn fetch(
@@ -35,9 +60,15 @@ impl BenchAdminClient {
             }],
             ..FetchRequest::default()
         };
-        let api = self.negotiate(ApiKey::Fetch, 4..=12)?;
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        let response = frame.decode(FetchResponse::decode)?;
+        self.correlation += 1;
+        let sent =
+            FETCH.write_request(self.correlation, |out| request.encode(out, FETCH.version))?;
+        let frame = self
+            .stream
+            .send_frame(&sent.bytes)
+            .and_then(|()| self.stream.receive_frame(RESPONSE_BYTES_MAX, &|_| false));
+        let frame = frame.context(format!("fetching {topic}"))?;
+        let response = FETCH.read_response(&frame, self.correlation, FetchResponse::decode)?;
         BenchError::rejected(|| format!("fetching {topic}"), response.error_code)?;
         for data in response.responses.iter().flat_map(|it| &it.partitions) {
             let doing = || format!("fetching {topic}-{}", data.partition_index);

@@ -1,21 +1,16 @@
 //! Requests for a cluster whose leaders change: its current state, elections, and writes that may be rejected.
 
-use protocol::api::ApiKey;
+use generator::admin_client::{BenchAdminClient, REQUEST_TIMEOUT_MS};
+use generator::{BenchError, Result};
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::messages::alter_client_quotas::{
-    AlterClientQuotasRequest, AlterClientQuotasResponse, OpData, RequestEntityData,
-    RequestEntryData,
+    AlterClientQuotasRequest, OpData, RequestEntityData, RequestEntryData,
 };
-use protocol::messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
-use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use protocol::messages::metadata::{MetadataRequest, MetadataResponse};
-use protocol::messages::produce::{
-    PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
-};
+use protocol::messages::elect_leaders::ElectLeadersRequest;
+use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use protocol::messages::metadata::MetadataRequest;
+use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::wire::Records;
-
-use super::{BenchAdminClient, RESPONSE_TIMEOUT};
-use crate::{BenchError, Result};
 
 /// A topic's name and the index of a partition.
 pub type PartitionName = (String, i32);
@@ -42,9 +37,38 @@ pub struct PartitionLeaderStatus {
     pub is_in_sync: bool,
 }
 
-impl BenchAdminClient {
+/// The requests with which scenarios observe and disturb a cluster.
+pub trait ClusterRequests {
     /// The brokers and the controller.
-    pub fn membership(&mut self) -> Result<LiveBrokersView> {
+    fn membership(&mut self) -> Result<LiveBrokersView>;
+
+    /// The partitions of all topics.
+    fn leaderships(&mut self) -> Result<Vec<PartitionLeaderStatus>>;
+
+    /// Requests an election of the preferred leader of each partition where that is possible.
+    fn elect_preferred_leaders(&mut self) -> Result<()>;
+
+    /// Has the controller commit a record that affects no client: a quota for an unused client id. `value` must be
+    /// positive, and differ from the last one.
+    fn commit_metadata_record(&mut self, value: u32) -> Result<()>;
+
+    /// Writes a record of 100 bytes to each of the sorted partitions with acks=all, in one request. Returns the
+    /// partitions that acknowledged it.
+    fn write_once(&mut self, partitions: &[&PartitionName]) -> Result<Vec<PartitionName>>;
+
+    /// Like [`Self::write_once`], with another value.
+    fn write_value_once(
+        &mut self,
+        partitions: &[&PartitionName],
+        value: &[u8],
+    ) -> Result<Vec<PartitionName>>;
+
+    /// Fetches the first batch of each of the sorted partitions, in one request.
+    fn read_first_batches(&mut self, partitions: &[&PartitionName]) -> Result<()>;
+}
+
+impl ClusterRequests for BenchAdminClient {
+    fn membership(&mut self) -> Result<LiveBrokersView> {
         let response = self.brokers()?;
         Ok(LiveBrokersView {
             brokers: response.brokers.iter().map(|it| it.node_id).collect(),
@@ -52,32 +76,13 @@ impl BenchAdminClient {
         })
     }
 
-    /// Connects to the controller: in a cluster with ZooKeeper no other broker creates topics. Without a known
-    /// controller it is this broker again.
-    pub fn controller(&mut self) -> Result<Self> {
-        let response = self.brokers()?;
-        let mut brokers = response.brokers.iter();
-        match brokers.find(|it| it.node_id == response.controller_id) {
-            Some(it) => Self::connect_to(self.broker.peer(&it.host, it.port)?),
-            None => Self::connect_to(self.broker.clone()),
-        }
-    }
-
-    fn brokers(&mut self) -> Result<MetadataResponse<'static>> {
-        self.metadata(&MetadataRequest {
-            topics: Some(Vec::new()),
-            ..MetadataRequest::default()
-        })
-    }
-
-    /// The partitions of all topics.
-    pub fn leaderships(&mut self) -> Result<Vec<PartitionLeaderStatus>> {
+    fn leaderships(&mut self) -> Result<Vec<PartitionLeaderStatus>> {
         let request = MetadataRequest {
             topics: None,
             ..MetadataRequest::default()
         };
         let mut all = Vec::new();
-        for topic in self.metadata(&request)?.topics {
+        for topic in self.call(&request)?.topics {
             let name = topic.name.unwrap_or_default();
             all.extend(topic.partitions.iter().map(|it| PartitionLeaderStatus {
                 partition: (name.to_string(), it.partition_index),
@@ -89,23 +94,18 @@ impl BenchAdminClient {
         Ok(all)
     }
 
-    /// Requests an election of the preferred leader of each partition where that is possible.
-    pub fn elect_preferred_leaders(&mut self) -> Result<()> {
+    fn elect_preferred_leaders(&mut self) -> Result<()> {
         const PREFERRED: i8 = 0;
         let request = ElectLeadersRequest {
             election_type: PREFERRED,
             topic_partitions: None,
-            timeout_ms: RESPONSE_TIMEOUT.as_millis() as i32,
+            timeout_ms: REQUEST_TIMEOUT_MS,
         };
-        let api = self.negotiate(ApiKey::ElectLeaders, 1..=2)?;
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        let response = frame.decode(ElectLeadersResponse::decode)?;
+        let response = self.call(&request)?;
         BenchError::rejected(|| "electing leaders".to_owned(), response.error_code)
     }
 
-    /// Has the controller commit a record that affects no client: a quota for an unused client id. `value` must be
-    /// positive, and differ from the last one.
-    pub fn commit_metadata_record(&mut self, value: u32) -> Result<()> {
+    fn commit_metadata_record(&mut self, value: u32) -> Result<()> {
         let entry = RequestEntryData {
             entity: vec![RequestEntityData {
                 entity_type: "client-id".into(),
@@ -121,21 +121,16 @@ impl BenchAdminClient {
             entries: vec![entry],
             validate_only: false,
         };
-        let api = self.negotiate(ApiKey::AlterClientQuotas, 0..=1)?;
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        let response = frame.decode(AlterClientQuotasResponse::decode)?;
+        let response = self.call(&request)?;
         let mut errors = response.entries.iter().map(|it| it.error_code);
         errors.try_for_each(|it| BenchError::rejected(|| "setting a quota".to_owned(), it))
     }
 
-    /// Writes a record of 100 bytes to each of the sorted partitions with acks=all, in one request. Returns the
-    /// partitions that acknowledged it.
-    pub fn write_once(&mut self, partitions: &[&PartitionName]) -> Result<Vec<PartitionName>> {
+    fn write_once(&mut self, partitions: &[&PartitionName]) -> Result<Vec<PartitionName>> {
         self.write_value_once(partitions, &[0; 100])
     }
 
-    /// Like [`BenchAdminClient::write_once`], with another value.
-    pub fn write_value_once(
+    fn write_value_once(
         &mut self,
         partitions: &[&PartitionName],
         value: &[u8],
@@ -158,13 +153,11 @@ impl BenchAdminClient {
         });
         let request = ProduceRequest {
             acks: -1,
-            timeout_ms: RESPONSE_TIMEOUT.as_millis() as i32,
+            timeout_ms: REQUEST_TIMEOUT_MS,
             topic_data: topics.collect(),
             ..ProduceRequest::default()
         };
-        let api = self.negotiate(ApiKey::Produce, 3..=9)?;
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        let response = frame.decode(ProduceResponse::decode)?;
+        let response = self.call(&request)?;
         let mut acknowledged = Vec::new();
         for topic in &response.responses {
             let results = topic.partition_responses.iter();
@@ -174,10 +167,7 @@ impl BenchAdminClient {
         Ok(acknowledged)
     }
 
-    /// Fetches the first batch of each of the sorted partitions, in one request.
-    pub fn read_first_batches(&mut self, partitions: &[&PartitionName]) -> Result<()> {
-        /// Before topics were named by their ids.
-        const VERSION_MAX: i16 = 12;
+    fn read_first_batches(&mut self, partitions: &[&PartitionName]) -> Result<()> {
         let first = |(_, index): &&PartitionName| FetchPartition {
             partition: *index,
             partition_max_bytes: 256,
@@ -193,9 +183,7 @@ impl BenchAdminClient {
             topics: topics.collect(),
             ..FetchRequest::default()
         };
-        let api = self.negotiate(ApiKey::Fetch, 4..=VERSION_MAX)?;
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        let response = frame.decode(FetchResponse::decode)?;
+        let response = self.call(&request)?;
         let results = response.responses.iter().flat_map(|it| &it.partitions);
         let with_records = results
             .filter(|it| matches!(&it.records, Some(Records::Bytes(bytes)) if !bytes.is_empty()));
@@ -205,14 +193,5 @@ impl BenchAdminClient {
                 "{missing} partitions returned no records"
             ))),
         }
-    }
-
-    pub(super) fn metadata(
-        &mut self,
-        request: &MetadataRequest<'_>,
-    ) -> Result<MetadataResponse<'static>> {
-        let api = self.negotiate(ApiKey::Metadata, 1..=12)?;
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        Ok(frame.decode(MetadataResponse::decode)?.into_owned())
     }
 }

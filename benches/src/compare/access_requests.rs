@@ -1,18 +1,15 @@
 //! Creates what a secured broker needs before a run: users, ACLs and quotas.
 
-use protocol::api::ApiKey;
+use generator::admin_client::BenchAdminClient;
+use generator::{BenchError, Result};
 use protocol::messages::alter_client_quotas::{
-    AlterClientQuotasRequest, AlterClientQuotasResponse, OpData, RequestEntityData,
-    RequestEntryData,
+    AlterClientQuotasRequest, OpData, RequestEntityData, RequestEntryData,
 };
 use protocol::messages::alter_user_scram_credentials::{
-    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ScramCredentialUpsertion,
+    AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
 };
-use protocol::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
+use protocol::messages::create_acls::{AclCreation, CreateAclsRequest};
 use protocol::scram_formatter::ScramMechanism;
-
-use super::BenchAdminClient;
-use crate::{BenchError, Result};
 
 /// Kafka's default and minimum.
 const SCRAM_ITERATIONS: i32 = 4096;
@@ -45,14 +42,20 @@ pub enum BenchAclPermissionType {
     Allow = 3,
 }
 
-impl BenchAdminClient {
+/// The requests for users, ACLs and quotas.
+pub trait AccessRequests {
     /// Creates a user with a SCRAM credential. Its salt is its name: it is for brokers that run for one measurement.
-    pub fn create_user(
-        &mut self,
-        name: &str,
-        mechanism: ScramMechanism,
-        password: &str,
-    ) -> Result<()> {
+    fn create_user(&mut self, name: &str, mechanism: ScramMechanism, password: &str) -> Result<()>;
+
+    /// Creates the ACLs, in several requests if there are many.
+    fn create_acls(&mut self, acls: &[BenchTopicAcl]) -> Result<()>;
+
+    /// Sets a quota of a user, such as `producer_byte_rate`.
+    fn set_user_quota(&mut self, user: &str, key: &str, value: f64) -> Result<()>;
+}
+
+impl AccessRequests for BenchAdminClient {
+    fn create_user(&mut self, name: &str, mechanism: ScramMechanism, password: &str) -> Result<()> {
         let (salt, iterations) = (name.as_bytes(), SCRAM_ITERATIONS.unsigned_abs());
         let salted = mechanism.salted_password(password.as_bytes(), salt, iterations);
         let request = AlterUserScramCredentialsRequest {
@@ -65,32 +68,26 @@ impl BenchAdminClient {
                 salted_password: salted.into(),
             }],
         };
-        let api = self.negotiate(ApiKey::AlterUserScramCredentials, 0..=0)?;
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        let response = frame.decode(AlterUserScramCredentialsResponse::decode)?;
+        let response = self.call(&request)?;
         for result in &response.results {
             BenchError::rejected(|| format!("creating the user {name}"), result.error_code)?;
         }
         Ok(())
     }
 
-    /// Creates the ACLs, in several requests if there are many.
-    pub fn create_acls(&mut self, acls: &[BenchTopicAcl]) -> Result<()> {
-        let api = self.negotiate(ApiKey::CreateAcls, 1..=3)?;
+    fn create_acls(&mut self, acls: &[BenchTopicAcl]) -> Result<()> {
         for acls in acls.chunks(ACLS_PER_REQUEST) {
             let request = CreateAclsRequest {
                 creations: acls.iter().map(BenchTopicAcl::creation).collect(),
             };
-            let frame = self.send(api, |out| request.encode(out, api.version))?;
-            for result in &frame.decode(CreateAclsResponse::decode)?.results {
+            for result in &self.call(&request)?.results {
                 BenchError::rejected(|| "creating ACLs".to_owned(), result.error_code)?;
             }
         }
         Ok(())
     }
 
-    /// Sets a quota of a user, such as `producer_byte_rate`.
-    pub fn set_user_quota(&mut self, user: &str, key: &str, value: f64) -> Result<()> {
+    fn set_user_quota(&mut self, user: &str, key: &str, value: f64) -> Result<()> {
         let request = AlterClientQuotasRequest {
             entries: vec![RequestEntryData {
                 entity: vec![RequestEntityData {
@@ -105,9 +102,7 @@ impl BenchAdminClient {
             }],
             validate_only: false,
         };
-        let api = self.negotiate(ApiKey::AlterClientQuotas, 0..=1)?;
-        let frame = self.send(api, |out| request.encode(out, api.version))?;
-        for result in &frame.decode(AlterClientQuotasResponse::decode)?.entries {
+        for result in &self.call(&request)?.entries {
             BenchError::rejected(|| format!("setting {key} of {user}"), result.error_code)?;
         }
         Ok(())
