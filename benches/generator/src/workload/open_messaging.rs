@@ -332,7 +332,7 @@ mod tests {
     /// Loads `workloads/NAME` beside `payload/p.data`.
     fn load(name: &str, yaml: &str) -> Result<BenchWorkload, String> {
         let root = tempfile::tempdir().unwrap();
-        let path = root.path().join("../workloads").join(name);
+        let path = root.path().join("workloads").join(name);
         for (path, text) in [(&path, yaml), (&root.path().join("payload/p.data"), "a\nb")] {
             fs::create_dir(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
