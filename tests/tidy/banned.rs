@@ -208,9 +208,8 @@ fn banned_calls_are_not_used() {
 
 /// Files outside engine/ring/ that may contain `unsafe`.
 const UNSAFE: &[&str] = &[
-    // Event loops that use system calls directly, as a baseline for `ring`.
+    // The comparison of `ring` with tokio-uring makes system calls directly.
     "benches/runtime/src/cpu_time.rs",
-    "benches/runtime/src/serve_epoll.rs",
     "benches/runtime/src/serve_tokio_uring.rs",
     // The ZooKeeper client marks connections that do not check names, which concerns no memory.
     "server/zookeeper/src/security/tls.rs",

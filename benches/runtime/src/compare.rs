@@ -1,15 +1,13 @@
-//! Runs all servers with all loads, interleaved, and prints medians and ranges.
+//! Runs the servers with all loads, interleaved, and prints medians and ranges.
 
+use crate::load::{LOADS, Load};
 use crate::{RuntimeBenchServerKind, cpu_time};
-use std::collections::BTreeMap;
+use clap::ValueEnum;
 use std::error::Error;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
-
-/// The time for which the load of the machine is measured before a run.
-const LOOK_FOR_QUIET: Duration = Duration::from_millis(300);
+use std::time::Duration;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RuntimeCompareOptions {
@@ -17,129 +15,14 @@ pub struct RuntimeCompareOptions {
     #[arg(long)]
     directory: PathBuf,
     /// Number of runs for each server and load.
-    #[arg(long, default_value_t = 15)]
-    runs: usize,
-    /// Servers to compare.
-    #[arg(long, value_enum, value_delimiter = ',', default_values = ["ring", "epoll"])]
-    kinds: Vec<RuntimeBenchServerKind>,
-    /// Loads: 1k, 64k, paced.
-    #[arg(long, value_delimiter = ',', default_values = ["1k", "64k", "paced"])]
-    loads: Vec<String>,
-    /// Divides the number of frames, for a short test.
-    #[arg(long, default_value_t = 1)]
-    shorten: u64,
-    /// For machines with other load: start a run only if other processes use less than this
-    /// percentage of one core, and repeat a run during which they used more.
-    #[arg(long)]
-    quiet_percent: Option<f64>,
-}
-
-struct RuntimeBenchWorkload {
-    name: &'static str,
-    frame_bytes: usize,
-    connections: usize,
-    depth: usize,
-    rate: Option<u64>,
-    frames: u64,
-    /// The compared value.
-    figure: &'static str,
-}
-
-const LOADS: [RuntimeBenchWorkload; 3] = [
-    RuntimeBenchWorkload {
-        name: "1k",
-        frame_bytes: 1 << 10,
-        connections: 64,
-        depth: 1,
-        rate: None,
-        frames: 25_000,
-        figure: "server_us_per_frame",
-    },
-    RuntimeBenchWorkload {
-        name: "64k",
-        frame_bytes: 64 << 10,
-        connections: 8,
-        depth: 2,
-        rate: None,
-        frames: 8_000,
-        figure: "server_s_per_gb",
-    },
-    RuntimeBenchWorkload {
-        name: "paced",
-        frame_bytes: 64 << 10,
-        connections: 8,
-        depth: 1,
-        rate: Some(200_000_000 / (64 << 10)),
-        frames: 9_000,
-        figure: "server_s_per_gb",
-    },
-];
-
-pub fn run(options: &RuntimeCompareOptions) -> Result<(), Box<dyn Error>> {
-    let mut figures: BTreeMap<(&str, String), Vec<f64>> = BTreeMap::new();
-    for load in LOADS
-        .iter()
-        .filter(|load| options.loads.iter().any(|name| name == load.name))
-    {
-        for run in 0..options.runs {
-            for turn in 0..options.kinds.len() {
-                // The order changes with each round, so that no server always runs after the same
-                // one.
-                let kind = options.kinds[(run + turn) % options.kinds.len()];
-                let line = match options.quiet_percent {
-                    None => run_once(options, load, kind)?,
-                    Some(percent) => run_quietly(options, load, kind, percent)?,
-                };
-                println!("{} {kind:?} {line}", load.name);
-                let figure = value(&line, load.figure)?;
-                figures
-                    .entry((load.name, format!("{kind:?}")))
-                    .or_default()
-                    .push(figure);
-            }
-        }
-    }
-    println!("\n| load | server | median | min to max | times epoll's | quartiles |");
-    println!("|---|---|---|---|---|---|");
-    for load in &LOADS {
-        for kind in &options.kinds {
-            if let Some(all) = figures.get(&(load.name, format!("{kind:?}"))) {
-                let control = figures.get(&(load.name, "Epoll".to_owned()));
-                println!(
-                    "| {} ({}) | {kind:?} | {}",
-                    load.name,
-                    load.figure,
-                    row(all, control)
-                );
-            }
-        }
-    }
-    Ok(())
-}
-
-/// The median of the value, and the median of its ratio to the control's value in the same round,
-/// because the speed of the whole machine changes over time.
-fn row(all: &[f64], control: Option<&Vec<f64>>) -> String {
-    let sorted = sorted(all);
-    let (min, max) = (sorted[0], sorted[sorted.len() - 1]);
-    let mut row = format!("{:.2} | {min:.2} to {max:.2} |", quantile(&sorted, 0.5));
-    if let Some(control) = control {
-        let ratios: Vec<f64> = control
-            .iter()
-            .zip(all)
-            .map(|(c, figure)| figure / c)
-            .collect();
-        let ratios = self::sorted(&ratios);
-        let [low, middle, high] = [0.25, 0.5, 0.75].map(|q| quantile(&ratios, q));
-        row += &format!(" {middle:.3} | {low:.3} to {high:.3} |");
-    }
-    row
+    #[arg(long, default_value_t = 9, value_parser = clap::value_parser!(u16).range(1..))]
+    runs: u16,
 }
 
 /// A server process that is killed when this is dropped.
-struct RuntimeBenchServerProcess(Child);
+struct ServerProcess(Child);
 
-impl Drop for RuntimeBenchServerProcess {
+impl Drop for ServerProcess {
     fn drop(&mut self) {
         // An error means that it has already ended.
         let _ = self.0.kill();
@@ -147,104 +30,66 @@ impl Drop for RuntimeBenchServerProcess {
     }
 }
 
-/// Waits until the machine is idle, and repeats the run if it was disturbed.
-fn run_quietly(
-    options: &RuntimeCompareOptions,
-    load: &RuntimeBenchWorkload,
-    kind: RuntimeBenchServerKind,
-    percent: f64,
-) -> Result<String, Box<dyn Error>> {
-    loop {
-        let (busy, began) = (cpu_time::of_machine()?, Instant::now());
-        std::thread::park_timeout(LOOK_FOR_QUIET);
-        let busy = cpu_time::of_machine()? - busy;
-        if busy.as_secs_f64() / began.elapsed().as_secs_f64() * 100.0 <= percent {
-            let line = run_once(options, load, kind)?;
-            if value(&line, "others_percent")? <= percent {
-                return Ok(line);
+pub fn run(options: &RuntimeCompareOptions) -> Result<(), Box<dyn Error>> {
+    let kinds = RuntimeBenchServerKind::value_variants();
+    let file = options.directory.join("runtime-bench.appended");
+    println!("| bytes of a frame | server | median CPU time of a frame, µs | min to max |");
+    println!("|---|---|---|---|");
+    for load in LOADS {
+        let mut times = vec![Vec::new(); kinds.len()];
+        for run in 0..usize::from(options.runs) {
+            // The order changes with each round, so that no server is always the first.
+            for index in (0..kinds.len()).map(|turn| (run + turn) % kinds.len()) {
+                times[index].push(run_once(&file, load, kinds[index])? / load.frames());
             }
         }
+        for (kind, mut times) in kinds.iter().zip(times) {
+            times.sort();
+            let [min, median, max] =
+                [0, times.len() / 2, times.len() - 1].map(|at| times[at].as_secs_f64() * 1e6);
+            let bytes = load.frame_bytes;
+            println!("| {bytes} | {kind:?} | {median:.2} | {min:.2} to {max:.2} |");
+        }
     }
+    Ok(())
 }
 
+/// Returns the CPU time that a new server takes for the load.
 fn run_once(
-    options: &RuntimeCompareOptions,
-    load: &RuntimeBenchWorkload,
+    file: &Path,
+    load: Load,
     kind: RuntimeBenchServerKind,
-) -> Result<String, Box<dyn Error>> {
-    let program = std::env::current_exe()?;
-    let file = options.directory.join("runtime-bench.appended");
-    let frames = (load.frames / options.shorten).max(1);
-    warm_up_memory(&file, frames * load.frame_bytes as u64)?;
-    let kind = clap::ValueEnum::to_possible_value(&kind).expect("all kinds have names");
-    let mut server = RuntimeBenchServerProcess(
-        Command::new(&program)
+) -> Result<Duration, Box<dyn Error>> {
+    warm_up_memory(file, load.frames() as usize * load.frame_bytes)?;
+    let kind = kind.to_possible_value().expect("all kinds have names");
+    let mut server = ServerProcess(
+        Command::new(std::env::current_exe()?)
             .args(["serve", "--kind", kind.get_name(), "--file"])
-            .arg(&file)
+            .arg(file)
             .args(["--frame-bytes", &load.frame_bytes.to_string()])
             .stdout(Stdio::piped())
             .spawn()?,
     );
     let mut line = String::new();
     BufReader::new(server.0.stdout.take().ok_or("no output")?).read_line(&mut line)?;
-    let address = line
-        .trim()
-        .strip_prefix("listening ")
-        .ok_or("the server did not start")?;
-    let mut command = Command::new(&program);
-    command.args([
-        "load",
-        "--to",
-        address,
-        "--server-pid",
-        &server.0.id().to_string(),
-    ]);
-    for (name, number) in [
-        ("--frame-bytes", Some(load.frame_bytes as u64)),
-        ("--connections", Some(load.connections as u64)),
-        ("--depth", Some(load.depth as u64)),
-        ("--rate", load.rate),
-        ("--frames", Some(frames)),
-    ] {
-        if let Some(number) = number {
-            command.arg(name).arg(number.to_string());
-        }
-    }
-    let output = command.stderr(Stdio::inherit()).output()?;
+    let address = line.trim().parse().or(Err("the server did not start"))?;
+    let before = cpu_time::of_process(server.0.id())?;
+    // The next server would inherit the core of this thread.
+    let sent = std::thread::spawn(move || load.send_to(address)).join();
+    sent.or(Err("the load failed"))??;
+    let time = cpu_time::of_process(server.0.id())? - before;
     drop(server);
-    std::fs::remove_file(&file)?;
-    if !output.status.success() {
-        return Err("the load generator failed".into());
-    }
-    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
+    std::fs::remove_file(file)?;
+    Ok(time)
 }
 
 /// Writes and deletes as much data as the run will. The host of a virtual machine may have
 /// reclaimed free memory, which makes its first use several times slower.
-fn warm_up_memory(file: &Path, bytes: u64) -> std::io::Result<()> {
+fn warm_up_memory(file: &Path, bytes: usize) -> std::io::Result<()> {
     let mut writer = std::fs::File::create(file)?;
     let block = vec![1; 1 << 20];
-    for _ in 0..bytes.div_ceil(block.len() as u64) {
+    for _ in 0..bytes.div_ceil(block.len()) {
         writer.write_all(&block)?;
     }
     std::fs::remove_file(file)
-}
-
-fn value(line: &str, name: &str) -> Result<f64, Box<dyn Error>> {
-    let field = line
-        .split(' ')
-        .find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
-    Ok(field
-        .ok_or("the load generator printed no such figure")?
-        .parse()?)
-}
-
-fn sorted(all: &[f64]) -> Vec<f64> {
-    let mut sorted = all.to_vec();
-    sorted.sort_by(f64::total_cmp);
-    sorted
-}
-
-fn quantile(sorted: &[f64], q: f64) -> f64 {
-    sorted[((sorted.len() - 1) as f64 * q).round() as usize]
 }

@@ -1,4 +1,4 @@
-//! The CPU time of a process, including its io_uring workers, and of the machine.
+//! The CPU time of a process, including its io_uring workers.
 
 use std::io;
 use std::time::Duration;
@@ -21,19 +21,4 @@ pub fn of_process(pid: u32) -> io::Result<Duration> {
         return Err(io::Error::last_os_error());
     }
     Ok(Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
-}
-
-/// The total busy time of all cores since boot, with a resolution of 10 ms.
-pub fn of_machine() -> io::Result<Duration> {
-    let stat = std::fs::read_to_string("/proc/stat")?;
-    let all_cores = stat.lines().next().unwrap_or("").split_whitespace().skip(1);
-    let ticks: Vec<u64> = all_cores.map(|field| field.parse().unwrap_or(0)).collect();
-    // The fields are user, nice, system, idle, iowait, irq, softirq, steal. Guests are included in
-    // user.
-    let busy: u64 = [0, 1, 2, 5, 6].iter().filter_map(|&i| ticks.get(i)).sum();
-    // SAFETY: sysconf takes no pointers.
-    let ticks_per_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) } as u64;
-    Ok(Duration::from_nanos(
-        busy * (1_000_000_000 / ticks_per_second),
-    ))
 }

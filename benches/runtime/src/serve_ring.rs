@@ -6,7 +6,7 @@ use crate::append_frame::{RESPONSE_BYTES, check_complete};
 use bytes::Bytes;
 use ring::buffer::PooledBuffer;
 use ring::event::LocalNotify;
-use ring::file::{File, RingOrInlineWriteMode};
+use ring::file::File;
 use ring::net::{TcpListener, TcpStream};
 use std::cell::{Cell, RefCell};
 use std::error::Error;
@@ -28,12 +28,7 @@ pub fn serve(
     announce: fn(SocketAddr),
 ) -> Result<(), Box<dyn Error>> {
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default())?;
-    let mut file = File::from_std(std::fs::File::create(&options.file)?);
-    match options.write_path.as_str() {
-        "ring" => file = file.with_write_path(RingOrInlineWriteMode::Ring),
-        "inline" => file = file.with_write_path(RingOrInlineWriteMode::Inline),
-        _ => {}
-    }
+    let file = File::from_std(std::fs::File::create(&options.file)?);
     let receive_bytes = (options.frame_bytes * 4).max(4096);
     runtime.block_on(async move {
         let listener = TcpListener::bind("127.0.0.1:0".parse()?, 1024)?;

@@ -1,6 +1,6 @@
 //! The write path for each file system, with the measurements behind each choice.
 //!
-//! `benches/README.md` ("io_uring and epoll") says how to repeat the figures.
+//! docs/log_directories.md has the command that compares the two paths in a node.
 
 use crate::descriptor::SharedFd;
 use std::sync::atomic::{AtomicBool, Ordering};
