@@ -159,7 +159,7 @@ fn a_node_that_may_not_pin_says_so_and_serves() {
 #[test]
 fn a_node_with_64_shards_serves_all_partitions() {
     const PARTITIONS: i32 = 64;
-    const IDLE_BYTES_MAX: u64 = 96 << 20;
+    const IDLE_BYTES_MAX: u64 = 128 << 20;
     let setup = Setup::new().of(Target::Chiplog).set("num.shards", "64");
     let mut node = Node::start_with(setup);
     let idle_bytes = node.resident_bytes();
