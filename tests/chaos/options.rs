@@ -1,10 +1,11 @@
-//! The options of a run, from the variables `CHIPLOG_CHAOS_*`. `cargo xtask chaos --help` explains them.
+//! The options of a run, from the variables `CHIPLOG_SEED` and `CHIPLOG_CHAOS_*`. `cargo xtask chaos --help` explains them.
 //! Without any the run is the short one of `check`.
 
 use std::fmt;
 use std::time::Duration;
 
 use chiplog_tests::load::{Acks, LoadPace};
+use chiplog_tests::rng::replayed_seed;
 
 use crate::schedule::KINDS;
 
@@ -43,7 +44,7 @@ impl Options {
         };
         let minutes = number("MINUTES");
         Options {
-            seed: number("SEED").unwrap_or(1),
+            seed: replayed_seed().unwrap_or(1),
             interval: Duration::from_secs(number("INTERVAL").unwrap_or(0)),
             outage: Duration::from_secs(number("OUTAGE").unwrap_or(60)),
             kafka: match number("KAFKA").unwrap_or(0) {

@@ -14,9 +14,7 @@
 //! - the entries of indexes, because Kafka writes one per buffer. Kafka's tool checks the engine's
 //!   indexes.
 //!
-//! A failing history prints its seed. `CHIPLOG_CLEANER_SEED=7` runs only the history with this
-//! seed, and `CHIPLOG_CLEANER_HISTORIES=50` runs this number of large histories (at least 100,000
-//! records each).
+//! A failing history prints its seed. With `CHIPLOG_FULL=1` each history has at least 100,000 records.
 
 mod dump;
 mod engine_cleaner;
@@ -24,11 +22,12 @@ mod history;
 mod legacy_messages;
 mod model;
 
+use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::{env, fs};
 
 use chiplog_tests::java::{Tool, run};
+use chiplog_tests::{is_full_check, rng};
 use dump::{Cleaning, Pass, clean_with_kafka};
 use history::{BEGIN_MS, Begins, History, Size, topic_partition};
 use model::{Cleaner, Model};
@@ -42,6 +41,7 @@ const SMALL: Size = Size {
     segment_bytes: 128 << 10,
 };
 const SMALL_HISTORIES: u64 = 4;
+const FULL_HISTORIES: u64 = 6;
 
 /// The start of the keys of most records, `key`. No control record has it.
 const KEY_DIGITS: &str = " \"6b6579";
@@ -52,20 +52,8 @@ const SLOT_BYTES: usize = 16 + 8;
 
 /// Returns the seeds to run and the size of their histories.
 fn histories() -> (Vec<u64>, Size) {
-    let number = |name| {
-        let text = env::var(name).ok()?;
-        Some(
-            text.parse()
-                .unwrap_or_else(|e| panic!("{name}={text}: {e}")),
-        )
-    };
-    let count: Option<u64> = number("CHIPLOG_CLEANER_HISTORIES");
-    let size = if count.is_some() { FULL } else { SMALL };
-    let seeds = match number("CHIPLOG_CLEANER_SEED") {
-        Some(seed) => vec![seed],
-        None => (0..count.unwrap_or(SMALL_HISTORIES)).collect(),
-    };
-    (seeds, size)
+    let size = if is_full_check() { FULL } else { SMALL };
+    (rng::seeds(SMALL_HISTORIES, FULL_HISTORIES).collect(), size)
 }
 
 /// Returns how to compact the history of a seed: in one pass, in several passes as records become
@@ -105,7 +93,7 @@ fn cleaning(seed: u64, history: &History, size: Size) -> Cleaning {
 
 /// Writes the history of a seed to a new directory.
 fn write(seed: u64, size: Size, begins: Begins) -> (tempfile::TempDir, History) {
-    println!("CHIPLOG_CLEANER_SEED={seed}");
+    println!("{}", rng::replay_command(seed));
     let root = tempfile::tempdir().expect("a temporary directory");
     let history = History::write(seed, size, begins, &root.path().join("written"));
     (root, history)

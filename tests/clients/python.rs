@@ -52,7 +52,7 @@ fn the_admin_client_of_confluent_kafka_works() {
 #[test]
 fn python_clients_read_all_records_at_any_fetch_limit() {
     let node = scenarios::node();
-    let ends = uneven::create(&node, "uneven", uneven::partitions());
+    let ends = uneven::create(&node, "uneven", uneven::PARTITIONS);
     let words = uneven::arguments(&node, "uneven", &ends);
     println!(
         "{}",

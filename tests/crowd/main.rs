@@ -8,7 +8,7 @@
 //! whose clients are threads that outlive the faults of brokers: here the clients themselves crash,
 //! and their journals show who owned a partition at what time.
 //!
-//! `CHIPLOG_CROWD_SECONDS` sets the duration, and `CHIPLOG_CROWD_SEED` the order of events.
+//! `CHIPLOG_CROWD_SECONDS` sets the duration, and `CHIPLOG_SEED` the order of events.
 
 mod checker;
 mod crowd;
@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use chiplog_tests::is_full_check;
 use chiplog_tests::node::{Node, Setup};
+use chiplog_tests::rng::replayed_seed;
 
 use crowd::{CommitMode, Crowd};
 
@@ -33,14 +34,14 @@ fn number_of(variable: &str) -> Option<u64> {
 }
 
 fn run_group(mode: CommitMode, pause_members: bool) {
-    let seed = number_of("CHIPLOG_CROWD_SEED").unwrap_or_else(|| u64::from(std::process::id()));
+    let seed = replayed_seed().unwrap_or_else(|| u64::from(std::process::id()));
     let default = if is_full_check() {
         SECONDS_FULL
     } else {
         SECONDS
     };
     let seconds = number_of("CHIPLOG_CROWD_SECONDS").unwrap_or(default);
-    println!("CHIPLOG_CROWD_SEED={seed} CHIPLOG_CROWD_SECONDS={seconds}");
+    println!("CHIPLOG_SEED={seed} CHIPLOG_CROWD_SECONDS={seconds}");
     let node = Node::start_alone_or_in_cluster(
         Setup::new()
             .set("group.initial.rebalance.delay.ms", "500")

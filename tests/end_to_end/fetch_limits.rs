@@ -1,8 +1,7 @@
 //! Shows: with any fetch limits, responses never start with an incomplete batch, all records are
 //! returned, and all partitions get their turn.
 //!
-//! `CHIPLOG_UNEVEN_PARTITIONS=300` sets the number of partitions. With `--nocapture`, the tests
-//! print how long partitions waited, which can be compared with Kafka
+//! With `--nocapture`, the tests print how long partitions waited, which can be compared with Kafka
 //! (`CHIPLOG_TEST_TARGET=kafka`).
 
 use chiplog_tests::java::run_client;
@@ -20,13 +19,13 @@ use crate::librdkafka::{consumer, read_to_ends};
 fn fetch_sessions_rotate_partitions() {
     for shards in ["1", "3"] {
         let mut node = Node::start_with(Setup::new().set("num.shards", shards));
-        let ends = uneven::create(&node, "uneven", uneven::partitions());
+        let ends = uneven::create(&node, "uneven", uneven::PARTITIONS);
         if shards == "3" {
             // After this, no log has cached records.
             node.stop();
             node.start_again();
             let mut client = node.connect();
-            for partition in 0..uneven::partitions() {
+            for partition in 0..uneven::PARTITIONS {
                 reach("the partition has its leader", SOON, || {
                     try_end_offset(&mut client, "uneven", partition).ok()
                 });
@@ -47,7 +46,7 @@ fn fetch_sessions_rotate_partitions() {
 #[test]
 fn java_reads_all_records_at_any_fetch_limit() {
     let node = Node::start();
-    let ends = uneven::create(&node, "uneven", uneven::partitions());
+    let ends = uneven::create(&node, "uneven", uneven::PARTITIONS);
     let words = uneven::arguments(&node, "uneven", &ends);
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     run_client("UnevenPartitions", &words).succeeded();
@@ -56,7 +55,7 @@ fn java_reads_all_records_at_any_fetch_limit() {
 #[test]
 fn librdkafka_reads_all_records_at_any_fetch_limit() {
     let node = Node::start();
-    let ends = uneven::create(&node, "uneven", uneven::partitions());
+    let ends = uneven::create(&node, "uneven", uneven::PARTITIONS);
     for (max_bytes, partition_max_bytes) in LIMITS {
         let settings = [
             // This is the minimum of librdkafka.

@@ -1,5 +1,9 @@
-//! The random number generator of all tests. Tests name seeds that found defects, so the sequence of
-//! a seed must never change, which no published crate promises.
+//! The random number generator of all tests, and the choice of their seeds. Tests name seeds that found defects, so the
+//! sequence of a seed must never change, which no published crate promises.
+
+mod seeds;
+
+pub use seeds::{is_full_check, replay_command, replayed_seed, seed_count, seeds, with_seed};
 
 const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
 

@@ -38,9 +38,4 @@ pub mod wall_clock;
 pub mod zookeeper;
 
 pub use test_rng as rng;
-
-/// Whether `cargo xtask check --full` runs the test, which may then take more rounds, seeds or
-/// bytes.
-pub fn is_full_check() -> bool {
-    std::env::var_os("CHIPLOG_FULL").is_some_and(|value| value == "1")
-}
+pub use test_rng::is_full_check;

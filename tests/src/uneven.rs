@@ -17,11 +17,8 @@ pub const LIMITS: [(i32, i32); 5] = [
     (50 << 20, 1 << 20),
 ];
 
-/// The number of partitions: `CHIPLOG_UNEVEN_PARTITIONS`, or 20.
-pub fn partitions() -> i32 {
-    let wanted = std::env::var("CHIPLOG_UNEVEN_PARTITIONS");
-    wanted.map_or(20, |count| count.parse().expect("a number"))
-}
+/// The number of partitions.
+pub const PARTITIONS: i32 = 20;
 
 /// Creates `topic` and fills its partitions; returns their end offsets. Every record of 2 MB starts
 /// a new segment.

@@ -3,7 +3,6 @@
 mod final_invariants;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::panic::catch_unwind;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
@@ -474,21 +473,8 @@ impl World {
 
 #[test]
 fn random_failures_keep_the_invariants() {
-    let number = |name| {
-        std::env::var(name)
-            .ok()
-            .map(|text| text.parse().expect(name))
-    };
-    let seeds = match number("CHIPLOG_CONTROL_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("CHIPLOG_CONTROL_SEEDS").unwrap_or(100),
-    };
-    for seed in seeds {
-        assert!(
-            catch_unwind(|| play(seed)).is_ok(),
-            "seed {seed} failed: CHIPLOG_CONTROL_SEED={seed} cargo test -p chiplog-controller --lib \
-             random_failures"
-        );
+    for seed in test_rng::seeds(100, 3_000) {
+        test_rng::with_seed(seed, play);
     }
 }
 

@@ -2,7 +2,7 @@
 //! free descriptors, and the end of the process.
 //!
 //! The calls are not listed by hand: a run without failures counts them, and the test searches the
-//! source for call sites, so that none is missing. With `CHIPLOG_CRASH_RUNS` set, each call gets
+//! source for call sites, so that none is missing. With `CHIPLOG_FULL=1` each call gets
 //! every failure, otherwise every fifth call and the first of each site get one of them.
 //! `CHIPLOG_FAULT="<scenario>/<call>/<failure>"` replays one.
 
@@ -31,7 +31,7 @@ impl Drop for Context {
             let injected = fault::injected_site();
             let Self(name, at, index) = self;
             eprintln!(
-                "replay with: CHIPLOG_FAULT=\"{name}/{at}/{index}\"; failed at {injected:?} with {:?}",
+                "replay with: CHIPLOG_FAULT=\"{name}/{at}/{index}\" cargo test -p chiplog-engine --lib call_sites; failed at {injected:?} with {:?}",
                 FAULTS[*index]
             );
             fault::abort_watch();
@@ -100,7 +100,7 @@ fn no_failing_call_loses_acknowledged_records() {
         );
         return;
     }
-    let thorough = std::env::var_os("CHIPLOG_CRASH_RUNS").is_some();
+    let thorough = test_rng::is_full_check();
     let mut work = Vec::new();
     let mut reached: BTreeSet<DiskCallSite> = BTreeSet::new();
     for scenario in ALL {

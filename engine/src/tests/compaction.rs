@@ -1,7 +1,5 @@
 //! Compacts random histories and compares the result with a model, and injects a crash at every
 //! step of the swap.
-//!
-//! `ENGINE_COMPACTION_SEED=<seed>` replays one history.
 
 use super::*;
 use crate::compact::{
@@ -19,7 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use test_rng::Rng;
 
-const SEEDS: u64 = 30;
 const PRODUCERS: i64 = 3;
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
@@ -223,16 +220,8 @@ fn newest(records: &BTreeMap<i64, Seen>) -> BTreeMap<i64, Seen> {
     left
 }
 
-fn seeds() -> Vec<u64> {
-    match std::env::var("ENGINE_COMPACTION_SEED") {
-        Ok(seed) => vec![seed.parse().expect("a number")],
-        Err(_) => (0..for_this_run(SEEDS)).collect(),
-    }
-}
-
-/// All of `seeds` if `CHIPLOG_CRASH_RUNS` is set, otherwise a sixth.
-fn for_this_run(seeds: u64) -> u64 {
-    std::env::var_os("CHIPLOG_CRASH_RUNS").map_or(seeds.div_ceil(6), |_| seeds)
+fn seeds() -> std::ops::Range<u64> {
+    test_rng::seeds(5, 30)
 }
 
 #[test]
@@ -356,7 +345,7 @@ fn sequence_numbers_survive_compaction_and_replay() {
 
 #[test]
 fn a_crash_during_the_swap_loses_nothing() {
-    for seed in 0..for_this_run(2) {
+    for seed in 0..if test_rng::is_full_check() { 2 } else { 1 } {
         let mut steps = 0;
         loop {
             let dir = compacted();

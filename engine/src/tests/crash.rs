@@ -1,9 +1,7 @@
 //! Runs one history of a log with a failure at every file system call: a crash of the process, a
 //! power loss with a random state of unsynced data, and errors.
 //!
-//! `CHIPLOG_CRASH_RUNS=<count>` sets the number of random crash runs. A failing run prints its
-//! seed, and `CHIPLOG_CRASH_SEED=<seed>` replays it. If the count is set, every call gets every
-//! error; otherwise every second call gets one of them.
+//! With `CHIPLOG_FULL=1` every call gets every error; otherwise every second call gets one of them.
 
 use super::*;
 use crate::append::flush::LogFlushScope;
@@ -13,7 +11,6 @@ use rustix::io::Errno;
 use test_rng::Rng;
 
 const STEPS: usize = 60;
-const DEFAULT_RUNS: u64 = 24;
 
 /// What the writer of a history knows.
 #[derive(Default)]
@@ -179,22 +176,7 @@ fn run_with_fault(
     (dir, state, durable)
 }
 
-/// Prints how to replay a run that panics.
-struct Replay(u64);
-
-impl Drop for Replay {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            eprintln!(
-                "replay with: CHIPLOG_CRASH_SEED={} cargo test -p chiplog-engine crash",
-                self.0
-            );
-        }
-    }
-}
-
 fn crash_run(seed: u64) {
-    let _replay = Replay(seed);
     let mut rng = Rng(seed ^ 0x5EED);
     let history_seed = seed / 8;
     let at = rng.below(calls_of(history_seed) as i64) as u64;
@@ -211,14 +193,8 @@ fn crash_run(seed: u64) {
 
 #[test]
 fn a_crash_at_any_call_keeps_synced_records() {
-    let number = |name| {
-        std::env::var(name)
-            .ok()
-            .map(|text: String| text.parse::<u64>().unwrap())
-    };
-    match number("CHIPLOG_CRASH_SEED") {
-        Some(seed) => crash_run(seed),
-        None => (0..number("CHIPLOG_CRASH_RUNS").unwrap_or(DEFAULT_RUNS)).for_each(crash_run),
+    for seed in test_rng::seeds(24, 100) {
+        test_rng::with_seed(seed, crash_run);
     }
 }
 
@@ -227,7 +203,7 @@ fn an_error_at_any_call_keeps_acknowledged_records() {
     let seed = 3;
     let calls = calls_of(seed);
     assert!(calls > 100, "{calls}");
-    let thorough = std::env::var_os("CHIPLOG_CRASH_RUNS").is_some();
+    let thorough = test_rng::is_full_check();
     for (turn, errno) in (0..3).zip([Errno::NOSPC, Errno::IO, Errno::MFILE]) {
         for at in (0..calls).filter(|at| thorough || at % 6 == 2 * turn) {
             let _context = Context(at, errno);

@@ -1,8 +1,6 @@
 //! Flips random bits and truncates files of every kind in a log directory. Opening must not panic,
 //! no record may be returned that was not written, and the damaged file must be named in the log or
 //! in an error. Damage that cannot be detected is listed with the reason.
-//!
-//! `CHIPLOG_DAMAGE_RUNS=<count>` sets the number of runs; `CHIPLOG_DAMAGE_SEED=<seed>` replays one.
 
 use super::producers::{marker, transactional};
 use super::*;
@@ -19,7 +17,6 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use test_rng::Rng;
 
-const DEFAULT_RUNS: u64 = 150;
 /// Size of the fields not covered by the CRC: base offset, length, leader epoch, format, and the
 /// CRC itself.
 const NOT_COVERED: usize = 21;
@@ -181,7 +178,8 @@ struct Context(u64, String);
 impl Drop for Context {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("{}; replay with CHIPLOG_DAMAGE_SEED={}", self.1, self.0);
+            let replay = test_rng::replay_command(self.0);
+            eprintln!("{}; replay with: {replay}", self.1);
         }
     }
 }
@@ -336,10 +334,7 @@ fn flipped_index_bits_change_no_result() {
     let expected = Responses::of_directory(&dir);
     let is_index = |file: &&PathBuf| file.display().to_string().ends_with("index");
     let indexes: Vec<_> = files.iter().filter(is_index).collect();
-    let every = match std::env::var_os("CHIPLOG_DAMAGE_RUNS") {
-        Some(_) => 1,
-        None => 23,
-    };
+    let every = if test_rng::is_full_check() { 1 } else { 23 };
     let (mut all, mut named) = (0, 0);
     for file in indexes {
         let name = file.file_name().unwrap().to_str().unwrap();
@@ -497,17 +492,7 @@ fn damage_is_reported_and_never_returned() {
     let (_, logged) =
         captured_log::during(|| use_directory(&root.path().join("copy"), true, &known));
     assert_eq!(logged, "", "no damage, no warning");
-    let number = |name| {
-        std::env::var(name)
-            .ok()
-            .map(|text: String| text.parse::<u64>().unwrap())
-    };
-    if let Some(seed) = number("CHIPLOG_DAMAGE_SEED") {
-        damaged_run(seed, &intact_at, &known);
-        return;
-    }
-    let runs = number("CHIPLOG_DAMAGE_RUNS").unwrap_or(DEFAULT_RUNS);
-    let found: Vec<_> = (0..runs)
+    let found: Vec<_> = test_rng::seeds(150, 300)
         .map(|seed| damaged_run(seed, &intact_at, &known))
         .collect();
     for (kind, reason) in UNSEEN {

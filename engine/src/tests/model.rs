@@ -1,7 +1,4 @@
 //! Random histories of one log, compared with a plain list of batches.
-//!
-//! A failing run prints its seed; `ENGINE_MODEL_SEED=<seed> cargo test -p chiplog-engine model`
-//! replays it; `ENGINE_MODEL_SEEDS=<count>` sets the number of runs.
 
 use super::*;
 use crate::append::flush::LogFlushScope;
@@ -40,29 +37,8 @@ struct Model {
 
 #[test]
 fn random_histories() {
-    let seed = std::env::var("ENGINE_MODEL_SEED")
-        .ok()
-        .map(|seed| seed.parse().unwrap());
-    let more = std::env::var("ENGINE_MODEL_SEEDS")
-        .ok()
-        .map(|count| count.parse().unwrap());
-    let seeds = seed.map_or(0..more.unwrap_or(SEEDS), |seed: u64| seed..seed + 1);
-    for seed in seeds {
-        let replay = Replay(seed);
-        Model::new(seed).run();
-        std::mem::forget(replay);
-    }
-}
-
-/// Prints how to replay a run that panics.
-struct Replay(u64);
-
-impl Drop for Replay {
-    fn drop(&mut self) {
-        eprintln!(
-            "replay with: ENGINE_MODEL_SEED={} cargo test -p chiplog-engine model",
-            self.0
-        );
+    for seed in test_rng::seeds(SEEDS, SEEDS) {
+        test_rng::with_seed(seed, |seed| Model::new(seed).run());
     }
 }
 

@@ -1,8 +1,8 @@
 //! Injects a power loss at every file system call, in scenarios that do more than write to a log:
 //! flushed records must survive, whatever else is lost.
 //!
-//! Every seventh call gets one loss. `CHIPLOG_CRASH_RUNS=<count>` sets `count / 50` losses for each call.
-//! `CHIPLOG_POWER="<scenario>/<call>/<seed>"` replays one.
+//! Every seventh call gets one loss. With `CHIPLOG_FULL=1` every call gets losses, one for every 50 seeds.
+//! `CHIPLOG_FAULT="<scenario>/<call>/<seed>"` replays one.
 
 use super::scenarios::{ALL, Scenario};
 use super::world::World;
@@ -29,7 +29,9 @@ impl Drop for Context {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let Self(name, at, seed, site) = self;
-            eprintln!("replay with: CHIPLOG_POWER=\"{name}/{at}/{seed}\"; lost at {site:?}");
+            eprintln!(
+                "replay with: CHIPLOG_FAULT=\"{name}/{at}/{seed}\" cargo test -p chiplog-engine --lib power_loss; lost at {site:?}"
+            );
             fault::abort_watch();
         }
     }
@@ -54,7 +56,7 @@ fn lose(scenario: &Scenario, at: u64, seed: u64) -> u64 {
 
 #[test]
 fn a_power_loss_at_any_call_keeps_flushed_records() {
-    if let Ok(replay) = std::env::var("CHIPLOG_POWER") {
+    if let Ok(replay) = std::env::var("CHIPLOG_FAULT") {
         let words: Vec<_> = replay.split('/').collect();
         let scenario = ALL.iter().find(|s| s.name == words[0]).unwrap();
         lose(
@@ -64,9 +66,8 @@ fn a_power_loss_at_any_call_keeps_flushed_records() {
         );
         return;
     }
-    let (step, losses) = std::env::var("CHIPLOG_CRASH_RUNS").map_or((7, 1), |runs| {
-        (1, runs.parse::<u64>().unwrap().div_ceil(50))
-    });
+    let step = if test_rng::is_full_check() { 1 } else { 7 };
+    let losses = test_rng::seed_count(50, 100).div_ceil(50);
     let mut failed = Vec::new();
     for name in SCENARIOS {
         let scenario = ALL.iter().find(|scenario| scenario.name == name).unwrap();

@@ -86,7 +86,7 @@ fn records_of_confluent_serializers_are_decoded_up_to_any_limit() {
 }
 
 fn seeds() -> std::ops::Range<u64> {
-    0..std::env::var("CHIPLOG_FORMATS_SEEDS").map_or(100, |it| it.parse().unwrap())
+    test_rng::seeds(100, 100)
 }
 
 fn damaged(bytes: &[u8], rng: &mut Rng) -> Vec<u8> {

@@ -19,29 +19,29 @@ mod replicas;
 mod schedules;
 
 use std::collections::BTreeMap;
-use std::panic::catch_unwind;
 use std::thread;
+
+use test_rng::with_seed;
 
 use self::cluster::KraftCoverage;
 use crate::cluster::StepPrinting;
-use crate::number;
 
 const SEEDS: u64 = 40;
 
 #[test]
 fn random_schedules_keep_the_invariants() {
-    let first = number("CHIPLOG_REPLICATION_FIRST_SEED").unwrap_or(0);
-    let count = number("CHIPLOG_REPLICATION_SEEDS").unwrap_or(SEEDS);
-    let (seeds, printing) = match number("CHIPLOG_REPLICATION_SEED") {
-        Some(seed) => (seed..seed + 1, StepPrinting::PrintSteps),
-        None => (first..first + count, StepPrinting::Silent),
-    };
+    let (seeds, printing) = (test_rng::seeds(SEEDS, SEEDS), crate::step_printing());
     let mut seen: BTreeMap<KraftCoverage, u64> = BTreeMap::new();
     let cores = thread::available_parallelism().map_or(1, usize::from);
+    // The command that replays a seed has the name of its thread.
+    let test = thread::current().name().unwrap_or_default().to_owned();
     thread::scope(|scope| {
         let threads = Vec::from_iter((0..cores).map(|core| {
             let share = seeds.clone().skip(core).step_by(cores);
-            scope.spawn(move || Vec::from_iter(share.flat_map(|seed| events_of(seed, printing))))
+            let events_of = move |seed| random_schedule::play(seed, printing).seen;
+            let play = move || Vec::from_iter(share.flat_map(|seed| with_seed(seed, events_of)));
+            let thread = thread::Builder::new().name(test.clone());
+            thread.spawn_scoped(scope, play).expect("a thread starts")
         }));
         for thread in threads {
             for event in thread.join().expect("no seed fails") {
@@ -55,16 +55,6 @@ fn random_schedules_keep_the_invariants() {
             assert!(seen.contains_key(&event), "{event:?} never happened");
         }
     }
-}
-
-fn events_of(seed: u64, printing: StepPrinting) -> impl IntoIterator<Item = KraftCoverage> {
-    let Ok(cluster) = catch_unwind(|| random_schedule::play(seed, printing)) else {
-        panic!(
-            "seed {seed} failed: CHIPLOG_REPLICATION_SEED={seed} cargo test -p chiplog-replication --test \
-             simulation kraft::random_schedules_keep"
-        );
-    };
-    cluster.seen
 }
 
 #[test]

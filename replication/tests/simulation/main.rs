@@ -8,8 +8,7 @@
 //! simulated ZooKeeper (`chiplog_controller`, `controller_schedules`). `kraft` has the same replicas in a cluster
 //! with chiplog's own quorum.
 //!
-//! `CHIPLOG_REPLICATION_SEED=<seed> cargo test -p chiplog-replication --test simulation random_schedules_keep`
-//! replays a failed seed and prints its steps; `CHIPLOG_REPLICATION_SEEDS=<n>` sets the number of seeds.
+//! A seed that is replayed with `CHIPLOG_SEED` prints its steps. A full check runs more seeds in an optimised build.
 
 mod broker;
 mod chiplog_controller;
@@ -44,9 +43,11 @@ const SEEDS: u64 = 300;
 /// Without most of the rules, one of these seeds fails.
 const SEEDS_WITH_FAULT: u64 = 1_000;
 
-fn number(name: &str) -> Option<u64> {
-    let value = std::env::var(name).ok()?;
-    Some(value.parse().expect("a number"))
+fn step_printing() -> StepPrinting {
+    match test_rng::replayed_seed() {
+        Some(_) => StepPrinting::PrintSteps,
+        None => StepPrinting::Silent,
+    }
 }
 
 #[test]
@@ -60,24 +61,13 @@ fn random_schedules_keep_the_invariants_with_chiplogs_controller() {
 }
 
 fn play_seeds(kind: ControllerKind) {
-    let (seeds, verbosity) = match number("CHIPLOG_REPLICATION_SEED") {
-        Some(seed) => (seed..seed + 1, StepPrinting::PrintSteps),
-        None => {
-            let count = number("CHIPLOG_REPLICATION_SEEDS").unwrap_or(SEEDS);
-            (0..count, StepPrinting::Silent)
-        }
-    };
+    let (seeds, printing) = (test_rng::seeds(SEEDS, SEEDS), step_printing());
     let count = seeds.end - seeds.start;
     let (start, mut simulated) = (Instant::now(), Duration::ZERO);
     let mut seen: BTreeMap<CoverageEvent, u64> = BTreeMap::new();
     for seed in seeds {
-        let Ok(summary) = catch_unwind(|| random_schedule::play(kind, seed, None, verbosity))
-        else {
-            panic!(
-                "seed {seed} failed: CHIPLOG_REPLICATION_SEED={seed} cargo test -p \
-                 chiplog-replication --test simulation random_schedules_keep"
-            );
-        };
+        let play = |seed| random_schedule::play(kind, seed, None, printing);
+        let summary = test_rng::with_seed(seed, play);
         simulated += summary.simulated;
         for (event, times) in summary.events {
             *seen.entry(event).or_default() += times;
@@ -117,7 +107,7 @@ fn random_schedules_are_repeatable() {
 
 #[test]
 fn random_schedules_find_missing_rules() {
-    let seeds = number("CHIPLOG_REPLICATION_SEEDS").unwrap_or(SEEDS_WITH_FAULT);
+    let seeds = test_rng::seed_count(SEEDS_WITH_FAULT, SEEDS_WITH_FAULT);
     let finds = |fault: &Fault| {
         let fails = |seed: &u64| {
             let play = || {

@@ -1,8 +1,8 @@
 //! Shows: on three chiplog brokers, the commands of `operations/transcript.txt` print what they print on three
 //! Kafka 3.9.1 brokers, and change the same znodes in the same way, except where that file says otherwise.
 //!
-//! `CHIPLOG_TEST_TARGET=kafka` checks the transcript against Kafka. With `CHIPLOG_TRANSCRIPT=FILE` differences are no
-//! failure, and a transcript with the actual results is written. A new command gets the result `| unknown` for that.
+//! `CHIPLOG_TEST_TARGET=kafka` checks the transcript against Kafka. With `CHIPLOG_RECORD=1` differences are no
+//! failure, and the actual results are written to the transcript. A new command gets the result `| unknown` for that.
 
 pub mod command;
 pub mod masking;
@@ -183,8 +183,8 @@ mod long {
     #[test]
     fn tools_print_and_write_the_same_as_with_kafka() {
         let path = tests_directory().join("cluster/mixed/operations/transcript.txt");
-        let transcript = fs::read_to_string(path).expect("the transcript is readable");
-        let recording = std::env::var_os("CHIPLOG_TRANSCRIPT");
+        let transcript = fs::read_to_string(&path).expect("the transcript is readable");
+        let is_recorded = std::env::var_os("CHIPLOG_RECORD").is_some();
         let mut session = Session::start();
         let mut recorded = Vec::new();
         let lines: Vec<_> = transcript.lines().collect();
@@ -192,25 +192,20 @@ mod long {
         for step in lines.chunk_by(|_, next| is_result(next)) {
             let (line, expected) = (step[0], of_selected_kind(&step[1..]));
             let mut is_stable = is_stable();
-            let is_final =
-                |found: &[String]| found == expected || recording.is_some() && is_stable(found);
+            let is_final = |found: &[String]| found == expected || is_recorded && is_stable(found);
             match line
                 .starts_with(['$', '?'])
                 .then(|| session.observe(line, is_final))
             {
                 Some(found) if found != expected => {
                     let found = [vec![line.to_owned()], found].concat().join("\n");
-                    assert!(
-                        recording.is_some(),
-                        "{}\nbut found\n{found}",
-                        step.join("\n")
-                    );
+                    assert!(is_recorded, "{}\nbut found\n{found}", step.join("\n"));
                     recorded.push(found);
                 }
                 _ => recorded.push(step.join("\n")),
             }
         }
-        if let Some(path) = recording {
+        if is_recorded {
             fs::write(path, recorded.join("\n") + "\n").expect("the file is writable");
         }
     }

@@ -4,9 +4,7 @@
 //!
 //! Prints how long clients waited, and their errors. With `CHIPLOG_ROLLING_ROUNDS=5` there are five rounds with
 //! whole rolling restarts of both kinds, by stops and by kills, and a summary; `CHIPLOG_ROLLING_NO_KILLS=1` leaves
-//! the kills out. With `CHIPLOG_ROLLING_ONLY=kafka` or `chiplog`, all brokers are of that kind throughout, which shows
-//! the kind that causes an anomaly. Without rounds and outside a full check, the load is reduced and the last broker
-//! stays chiplog.
+//! the kills out. Without rounds and outside a full check, the load is reduced and the last broker stays chiplog.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -52,15 +50,6 @@ pub fn rounds() -> Option<usize> {
     rounds.map(|rounds| rounds.parse().expect("a number of rounds"))
 }
 
-fn only_kind() -> Option<BrokerKind> {
-    let name = std::env::var("CHIPLOG_ROLLING_ONLY").ok()?;
-    match name.as_str() {
-        "kafka" => Some(Kafka),
-        "chiplog" => Some(Chiplog),
-        _ => panic!("CHIPLOG_ROLLING_ONLY={name}: the kinds are kafka and chiplog"),
-    }
-}
-
 fn assert_brokers_become_chiplog_and_return(metadata: MetadataService) {
     let mut rolling = Rolling::start(metadata, LoadPace::Full);
     if let Some(rounds) = rounds() {
@@ -85,7 +74,7 @@ pub fn measure_rounds(cluster: Cluster, load: Load, rounds: usize) {
     };
     for end in ends.repeat(rounds) {
         for next in [Kafka, Chiplog, Chiplog, Kafka] {
-            rolling.roll(&[end; 3], only_kind().unwrap_or(next));
+            rolling.roll(&[end; 3], next);
         }
     }
     rolling.finish();
@@ -100,7 +89,7 @@ impl Rolling {
             properties += "zookeeper.session.timeout.ms=10000\n";
         }
         let cluster = Cluster::start(ClusterOptions {
-            brokers: only_kind().unwrap_or(Kafka).with_ids(1..=3),
+            brokers: Kafka.with_ids(1..=3),
             properties: Some(&properties),
             metadata,
             ..ClusterOptions::default()

@@ -1,4 +1,4 @@
-//! Shows: brokers serve partitions that were repaired after random damage. `CHIPLOG_REPAIR_SEED` selects other damage.
+//! Shows: brokers serve partitions that were repaired after random damage. `CHIPLOG_SEED` selects other damage.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,7 +10,7 @@ use chiplog_tests::command_line::chiplog;
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::state::{SOON, reach};
 use rdkafka::producer::{BaseRecord, Producer};
-use test_rng::Rng;
+use test_rng::{Rng, replayed_seed};
 
 use super::{ROUNDS, assert_sound, kafka_4};
 use crate::librdkafka::consumer;
@@ -111,7 +111,7 @@ fn value_of(round: usize, producer: usize) -> String {
 }
 
 fn damage_and_repair(node: &Node, topic: &str) -> Vec<Repaired> {
-    let seed = std::env::var("CHIPLOG_REPAIR_SEED").map_or(0, |it| it.parse().unwrap());
+    let seed = replayed_seed().unwrap_or(0);
     let mut rng = Rng::scrambled(seed);
     let repair = |number| {
         let directory = node.log_directory().join(format!("{topic}-{number}"));

@@ -1,6 +1,6 @@
 //! `cargo xtask chaos`: runs tests/chaos with a seed, a duration and a choice of faults.
 //!
-//! The option `--seed` is passed to the test as the variable `CHIPLOG_CHAOS_SEED`, and so on.
+//! The option `--seed` is passed to the test as the variable `CHIPLOG_SEED`, `--rounds` as `CHIPLOG_CHAOS_ROUNDS`, and so on.
 
 use std::collections::BTreeMap;
 
@@ -50,13 +50,14 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     if !options.contains_key("rounds") {
         options.entry("minutes").or_insert("5");
     }
-    let quorum = options.remove("kraft");
+    let (quorum, seed) = (options.remove("kraft"), options.remove("seed"));
     peers::run()?;
     let mut command = cargo_command();
     command
         .args(["test", "--locked", "--package", "chiplog-chaos-tests", "--"])
         .args(["--exact", "faults_cause_no_anomaly", "--nocapture"])
         .envs(quorum.map(|quorum| ("CHIPLOG_TEST_KRAFT", quorum)))
+        .envs(seed.map(|seed| ("CHIPLOG_SEED", seed)))
         .env("CHIPLOG_COMMAND", chiplog_command(CargoProfile::Debug)?);
     for (name, value) in options {
         command.env(format!("CHIPLOG_CHAOS_{}", name.to_uppercase()), value);

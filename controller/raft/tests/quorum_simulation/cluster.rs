@@ -86,7 +86,7 @@ impl SimulatedRaftCluster {
             response_units_max: 100,
             origin: Instant::now(),
             last_number: 0,
-            is_traced: std::env::var_os("CHIPLOG_RAFT_SEED").is_some(),
+            is_traced: test_rng::replayed_seed().is_some(),
         };
         (0..=controllers).for_each(|node| cluster.schedule(0, SimulatedRaftEvent::Start(node)));
         cluster

@@ -7,8 +7,7 @@
 //! `faults` has the random schedules, and `schedules` has single cases by name. The simulation of `replication` includes
 //! the other modules, so they name each other with `super`.
 //!
-//! `CHIPLOG_RAFT_SEED=<seed> cargo test -p chiplog-raft --test quorum_simulation -- random --nocapture` replays a
-//! failed seed and prints its actions; `CHIPLOG_RAFT_SEEDS=<n>` sets the number of seeds.
+//! A seed that is replayed with `CHIPLOG_SEED` prints its actions.
 
 mod broker;
 mod cluster;
@@ -23,29 +22,17 @@ mod node;
 mod schedules;
 
 use std::collections::BTreeMap;
-use std::panic::catch_unwind;
 
 use coverage::RaftQuorumCoverage;
 
 const SEEDS: u64 = 120;
 
-fn number(name: &str) -> Option<u64> {
-    let value = std::env::var(name).ok()?;
-    Some(value.parse().expect("a number"))
-}
-
 #[test]
 fn random_schedules_keep_the_invariants() {
-    let count = number("CHIPLOG_RAFT_SEEDS").unwrap_or(SEEDS);
-    let seeds = number("CHIPLOG_RAFT_SEED").map_or(0..count, |seed| seed..seed + 1);
+    let seeds = test_rng::seeds(SEEDS, 5_000);
     let mut seen: BTreeMap<RaftQuorumCoverage, u64> = BTreeMap::new();
     for seed in seeds.clone() {
-        let Ok(cluster) = catch_unwind(|| faults::play(seed)) else {
-            panic!(
-                "seed {seed} failed: CHIPLOG_RAFT_SEED={seed} cargo test -p chiplog-raft --test \
-                 quorum_simulation -- random --nocapture"
-            );
-        };
+        let cluster = test_rng::with_seed(seed, faults::play);
         for event in cluster.seen {
             *seen.entry(event).or_default() += 1;
         }

@@ -34,7 +34,7 @@ impl SimulatedKraftCluster {
             broker: SimulatedObserverBroker::new(kind),
             rng: Rng::new(0),
             unreachable: None,
-            prints_requests: crate::number("CHIPLOG_RAFT_SEED").is_some(),
+            prints_requests: test_rng::replayed_seed().is_some(),
         }
     }
 

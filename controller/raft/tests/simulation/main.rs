@@ -5,8 +5,7 @@
 //! `broker` checks the invariants at each action; without further faults, the broker must reach the leader's log.
 //! `schedules` has single cases by name.
 //!
-//! `CHIPLOG_RAFT_SEED=<seed> cargo test -p chiplog-raft --test simulation -- random --nocapture` replays a failed
-//! seed and prints its requests; `CHIPLOG_RAFT_SEEDS=<n>` sets the number of seeds.
+//! A seed that is replayed with `CHIPLOG_SEED` prints its requests.
 
 mod batches;
 mod broker;
@@ -16,7 +15,6 @@ mod responses;
 mod schedules;
 
 use std::collections::BTreeMap;
-use std::panic::catch_unwind;
 
 use broker::RaftCoverageEvent;
 use cluster::SimulatedKraftCluster;
@@ -25,23 +23,12 @@ use quorum::ModelQuorum;
 const SEEDS: u64 = 100;
 const ROUNDS: usize = 200;
 
-fn number(name: &str) -> Option<u64> {
-    let value = std::env::var(name).ok()?;
-    Some(value.parse().expect("a number"))
-}
-
 /// Plays all seeds, and checks that each of `expected` has happened.
 fn play_seeds(play: fn(u64) -> SimulatedKraftCluster, expected: &[RaftCoverageEvent]) {
-    let count = number("CHIPLOG_RAFT_SEEDS").unwrap_or(SEEDS);
-    let seeds = number("CHIPLOG_RAFT_SEED").map_or(0..count, |seed| seed..seed + 1);
+    let seeds = test_rng::seeds(SEEDS, 5_000);
     let mut seen: BTreeMap<RaftCoverageEvent, u64> = BTreeMap::new();
     for seed in seeds.clone() {
-        let Ok(cluster) = catch_unwind(|| play(seed)) else {
-            panic!(
-                "seed {seed} failed: CHIPLOG_RAFT_SEED={seed} cargo test -p chiplog-raft --test \
-                 simulation -- random --nocapture"
-            );
-        };
+        let cluster = test_rng::with_seed(seed, play);
         for event in cluster.broker.events {
             *seen.entry(event).or_default() += 1;
         }

@@ -1,6 +1,4 @@
 //! Flips, zeroes, cuts and doubles ranges in up to three files of a partition.
-//!
-//! `CHIPLOG_REPAIR_RUNS` sets the number of seeds, and `CHIPLOG_REPAIR_SEED` replays one.
 
 use super::*;
 use crate::repair::Outcome;
@@ -10,15 +8,7 @@ const SEEDS_PER_LOG: u64 = 50;
 
 #[test]
 fn damage_is_found_and_repaired() {
-    let number = |name| {
-        std::env::var(name)
-            .ok()
-            .map(|it| it.parse::<u64>().unwrap())
-    };
-    let seeds = number("CHIPLOG_REPAIR_SEED")
-        .map_or(0..number("CHIPLOG_REPAIR_RUNS").unwrap_or(300), |it| {
-            it..it + 1
-        });
+    let seeds = test_rng::seeds(300, 3_000);
     let mut failed = Vec::new();
     for seeds in seeds.collect::<Vec<_>>().chunks(SEEDS_PER_LOG as usize) {
         let of_log = seeds[0] / SEEDS_PER_LOG;
@@ -33,7 +23,8 @@ fn damage_is_found_and_repaired() {
         for seed in seeds {
             let case = Case::new(&original, &expected, *seed);
             if std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| case.check())).is_err() {
-                eprintln!("CHIPLOG_REPAIR_SEED={seed}: {policy:?}, {:?}", case.changes);
+                let replay = test_rng::replay_command(*seed);
+                eprintln!("{policy:?}, {:?}; replay with: {replay}", case.changes);
                 failed.push(*seed);
             }
         }

@@ -581,19 +581,12 @@ fn run(seed: u64, seen: Seen) -> Seen {
 
 #[test]
 fn random_schedules_lose_no_record() {
-    let variable = |name| {
-        std::env::var(name)
-            .ok()
-            .map(|it| it.parse::<u64>().unwrap())
-    };
-    if let Some(seed) = variable("CHIPLOG_TIERING_SEED") {
-        run(seed, Seen::default());
-        return;
-    }
     let mut seen = Seen::default();
-    for seed in 0..variable("CHIPLOG_TIERING_SEEDS").unwrap_or(100) {
-        let after = std::panic::catch_unwind(|| run(seed, seen));
-        seen = after.unwrap_or_else(|_| panic!("replay with CHIPLOG_TIERING_SEED={seed}"));
+    for seed in test_rng::seeds(100, 3_000) {
+        seen = test_rng::with_seed(seed, |seed| run(seed, seen));
+    }
+    if test_rng::replayed_seed().is_some() {
+        return;
     }
     let rare = [
         seen.partial_reads,

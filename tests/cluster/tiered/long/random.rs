@@ -2,14 +2,14 @@
 
 use chiplog_tests::cluster::Cluster;
 use chiplog_tests::node::Target;
-use chiplog_tests::rng::Rng;
+use chiplog_tests::rng::{Rng, replayed_seed};
 use chiplog_tests::tiered::{self, Fault, Log, Store};
 
 const STEPS: usize = 30;
 
 #[test]
 fn random_changes_lose_no_record_and_leave_no_object() {
-    let seed = std::env::var("CHIPLOG_TIERING_SEED").map_or(0, |it| it.parse().unwrap());
+    let seed = replayed_seed().unwrap_or(0);
     let (mut rng, mut faults) = (Rng::scrambled(seed), Rng::new(seed));
     let store = Store::s3();
     let mut cluster = tiered::cluster_of(&store, &[Target::Chiplog; 3], &|id, setup| {

@@ -72,36 +72,6 @@ const EPOLL_ENGINE_SKIPPED: &[&str] = &[
     "--skip=tests::power_loss::",
 ];
 
-/// The variables with which a full check runs the random tests of a program for longer.
-const LONG_RUNS: &[(&str, &str, &str)] = &[
-    ("controller", "CHIPLOG_CONTROL_SEEDS", "3000"),
-    (
-        "server/coordinator:groups",
-        "CHIPLOG_COORDINATOR_SEEDS",
-        "2000",
-    ),
-    ("server/coordinator", "CHIPLOG_CONSUMER_SEEDS", "1000"),
-    ("server/coordinator", "CHIPLOG_SHARE_GROUP_SEEDS", "600"),
-    ("server/coordinator", "CHIPLOG_STREAMS_GROUP_SEEDS", "150"),
-    ("server/coordinator", "CHIPLOG_SHARE_SEEDS", "300"),
-    ("engine", "CHIPLOG_CRASH_RUNS", "100"),
-    ("engine", "CHIPLOG_DAMAGE_RUNS", "300"),
-    ("engine", "CHIPLOG_REPAIR_RUNS", "3000"),
-    (
-        "controller/raft:quorum_simulation",
-        "CHIPLOG_RAFT_SEEDS",
-        "5000",
-    ),
-    ("controller/raft:simulation", "CHIPLOG_RAFT_SEEDS", "5000"),
-    (
-        "replication/tiering:simulation",
-        "CHIPLOG_TIERING_SEEDS",
-        "3000",
-    ),
-    ("tests/cleaner:cleaner", "CHIPLOG_CLEANER_HISTORIES", "6"),
-    (CHAOS, ALL_FAULTS.0, ALL_FAULTS.1),
-];
-
 /// The secured tests need the controllers to have the brokers' authorizer and token key, as only combined nodes do.
 /// The test of older releases uses no cluster.
 const CLIENTS_IN_CLUSTER: &[&str] = &["--test-threads=1", "--skip=secured::", "--skip=releases::"];
@@ -141,15 +111,23 @@ const REPLICATION_SIMULATION: &[&str] = &[
     "--test=simulation",
     "random_schedules_keep",
 ];
-const REPLICATION_SEEDS: EnvVariable = ("CHIPLOG_REPLICATION_SEEDS", "100000");
+const REPLICATION_SEEDS: EnvVariable = ("CHIPLOG_SEEDS", "100000");
 
 type EnvVariable = (&'static str, &'static str);
 
 /// Returns the jobs for `programs`. Fails if one that this file names does not exist, since its
 /// additional runs would be lost.
 pub fn schedule(programs: &[TestProgram], coverage: Suite) -> Result<Schedule, XtaskError> {
-    let named = LONG_RUNS.iter().map(|(name, ..)| *name);
-    for name in named.chain([TIDY, END_TO_END, CLUSTER, MIXED, TIERED, "engine/ring"]) {
+    for name in [
+        TIDY,
+        END_TO_END,
+        CLUSTER,
+        MIXED,
+        TIERED,
+        CHAOS,
+        "engine",
+        "engine/ring",
+    ] {
         if !programs.iter().any(|program| program.name() == name) {
             return Err(XtaskError::new(format!("no test program is named {name}")));
         }
@@ -209,9 +187,8 @@ fn first_run(program: &TestProgram, coverage: Suite) -> Job {
     if coverage == Suite::Standard {
         return test_job(name, program, &["--skip=long::"], &[]);
     }
-    let long_runs = LONG_RUNS.iter().filter(|(of, ..)| *of == name);
-    let mut variables: Vec<_> = long_runs.map(|(_, key, value)| (*key, *value)).collect();
-    variables.push(("CHIPLOG_FULL", "1"));
+    let mut variables = vec![("CHIPLOG_FULL", "1")];
+    variables.extend((name == CHAOS).then_some(ALL_FAULTS));
     // Most tests of clients start several programs.
     let arguments = (name == CLIENTS).then_some("--test-threads=1");
     test_job(name, program, arguments.as_slice(), &variables)
@@ -230,8 +207,8 @@ fn epoll_run(program: &TestProgram, coverage: Suite) -> Option<Job> {
         ("engine", Suite::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
         // Compaction makes blocking calls.
         ("engine:compaction_memory", Suite::Standard) => return None,
-        // With this variable every call of the disk fails once.
-        ("engine", Suite::Full) => variables.push(("CHIPLOG_CRASH_RUNS", "24")),
+        // Every call of the disk still fails once.
+        ("engine", Suite::Full) => variables.push(("CHIPLOG_SEEDS", "24")),
         _ if ["engine/ring", "engine"].contains(&program.directory.as_str()) => {}
         _ => return None,
     }

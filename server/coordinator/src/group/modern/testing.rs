@@ -428,16 +428,9 @@ pub(in crate::group) fn assert_kafka_loads<K: Kind>(log: &[CoordinatorRecord]) {
     }
 }
 
-/// `CHIPLOG_{name}_SEEDS` sets the number of seeds, and `CHIPLOG_{name}_SEED` replays one.
-pub fn for_each_seed(name: &str, seeds: u64, run: fn(u64)) {
-    let number = |key| {
-        std::env::var(format!("CHIPLOG_{name}_{key}"))
-            .ok()
-            .map(|it| it.parse::<u64>().unwrap())
-    };
-    let all = 0..number("SEEDS").unwrap_or(seeds);
-    for seed in number("SEED").map_or(all, |it| it..it + 1) {
-        let result = std::panic::catch_unwind(|| run(seed));
-        assert!(result.is_ok(), "CHIPLOG_{name}_SEED={seed}");
+/// Runs `standard` seeds, or `full` in a full check.
+pub fn for_each_seed(standard: u64, full: u64, run: fn(u64)) {
+    for seed in test_rng::seeds(standard, full) {
+        test_rng::with_seed(seed, run);
     }
 }

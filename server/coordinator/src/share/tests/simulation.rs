@@ -217,20 +217,7 @@ impl Simulation {
 
 #[test]
 fn random_schedules_deliver_each_record() {
-    let number = |name| {
-        std::env::var(name)
-            .ok()
-            .map(|it| it.parse::<u64>().unwrap())
-    };
-    let seeds = match number("CHIPLOG_SHARE_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("CHIPLOG_SHARE_SEEDS").unwrap_or(20),
-    };
-    for seed in seeds {
-        let run = std::panic::catch_unwind(|| Simulation::new(seed).run());
-        assert!(
-            run.is_ok(),
-            "CHIPLOG_SHARE_SEED={seed} cargo test -p chiplog-coordinator --lib deliver_each_record"
-        );
+    for seed in test_rng::seeds(20, 300) {
+        test_rng::with_seed(seed, |seed| Simulation::new(seed).run());
     }
 }

@@ -1,6 +1,4 @@
 //! Random schedules of members of both protocols, with lost responses, failed appends, changing topics and reloads.
-//!
-//! `CHIPLOG_CONSUMER_SEEDS` sets the number of seeds, and `CHIPLOG_CONSUMER_SEED` replays one.
 
 use test_rng::Rng;
 
@@ -32,7 +30,7 @@ struct Run {
 
 #[test]
 fn no_partition_has_two_owners_and_all_get_one() {
-    for_each_seed("CONSUMER", 60, |seed| Run::new(seed).run());
+    for_each_seed(60, 1_000, |seed| Run::new(seed).run());
 }
 
 impl Run {

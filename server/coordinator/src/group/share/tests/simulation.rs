@@ -16,7 +16,7 @@ struct Run {
 
 #[test]
 fn assigned_partitions_keep_their_state() {
-    for_each_seed("SHARE_GROUP", 40, |seed| {
+    for_each_seed(40, 600, |seed| {
         let run = Run {
             harness: Harness::new(),
             rng: Rng::scrambled(seed),

@@ -22,7 +22,7 @@ struct Run {
 
 #[test]
 fn no_task_has_two_owners_and_all_get_one() {
-    for_each_seed("STREAMS_GROUP", 12, |seed| {
+    for_each_seed(12, 150, |seed| {
         let run = Run {
             harness: Harness::new(),
             rng: Rng::scrambled(seed),
