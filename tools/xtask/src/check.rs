@@ -3,6 +3,7 @@
 mod build;
 mod jobs;
 mod plan;
+mod quick;
 
 use std::thread;
 use std::time::Instant;
@@ -29,35 +30,6 @@ const LINTS: &[&str] = &[
     "--",
     "-D",
     "warnings",
-];
-
-/// Fast unit tests.
-const QUICK_TESTS: &[&str] = &[
-    "test",
-    "--locked",
-    "--no-fail-fast",
-    "--package=chiplog",
-    "--package=chiplog-client",
-    "--package=chiplog-config",
-    "--package=chiplog-console",
-    "--package=chiplog-controller",
-    "--package=chiplog-coordinator",
-    "--package=chiplog-engine",
-    "--package=chiplog-formats",
-    "--package=chiplog-metrics",
-    "--package=chiplog-protocol",
-    "--package=chiplog-raft",
-    "--package=chiplog-remote",
-    "--package=chiplog-replication",
-    "--package=chiplog-ring",
-    "--package=chiplog-security",
-    "--package=chiplog-server",
-    "--package=chiplog-text",
-    "--package=chiplog-tiering",
-    "--package=chiplog-web",
-    "--package=chiplog-zookeeper",
-    "--lib",
-    "--bins",
 ];
 
 /// Builds and lints everything once, and runs the test programs. Neither a warning nor a failing program
@@ -103,7 +75,9 @@ pub fn run_quick() -> Result<(), XtaskError> {
     cargo_step("lints and documentation of public items", LINTS)?;
     let rules = ["test", "--package=chiplog-tests", "--test=tidy", "--locked"];
     cargo_step("rules for the source code", &rules)?;
-    cargo_step("unit tests", QUICK_TESTS)?;
+    let tests = quick::test_arguments()?;
+    let tests = Vec::from_iter(tests.iter().map(String::as_str));
+    cargo_step("unit tests and short simulations", &tests)?;
     println!(
         "quick check passed in {:.0} s",
         begin.elapsed().as_secs_f64()
