@@ -15,10 +15,15 @@ use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::producer::BaseRecord;
 
+use self::long::{HEARTBEAT, of_group, text};
 use crate::librdkafka::{Sender, assert_all_delivered};
 
 const TOPIC: &str = "orders";
 const PARTITIONS: usize = 6;
+/// The default session of both protocols.
+const SESSION: Duration = Duration::from_secs(45);
+const STATIC: &[(&str, &str)] = &[NEW[0], ("group.instance.id", INSTANCE)];
+const INSTANCE: &str = "fixed";
 const NEW: &[(&str, &str)] = &[("group.protocol", "consumer")];
 /// With `cooperative-sticky` an assignment may have user data, which prevents a conversion as in Kafka.
 const CLASSIC: &[(&str, &str)] = &[
@@ -98,7 +103,8 @@ impl Application {
     /// Waits for equal shares, and then for a new record of each partition.
     fn settle(&mut self, node: &Node) -> Vec<Vec<i32>> {
         let share = PARTITIONS / self.members.len();
-        reach("the shares are equal", SOON, || {
+        // A member that was closed stays for its session if its leave is lost: see `release_instance`.
+        reach("the shares are equal", SESSION + SOON, || {
             self.poll().iter().all(|it| it.len() == share).then_some(())
         });
         let sender = Sender::to(node, &[]);
@@ -117,19 +123,42 @@ impl Application {
     }
 }
 
+/// Sends the leave of the static member, which was closed.
+///
+/// librdkafka sends it at most once, and only while it is connected to the coordinator. It closes that connection
+/// when a heartbeat takes longer than the heartbeat interval, which is very short here. Without the leave, Kafka too
+/// refuses the next instance with UNRELEASED_INSTANCE_ID, which is fatal for the client.
+fn release_instance(node: &Node) {
+    const LEAVE_STATIC: i32 = -2;
+    let server = node.bootstrap();
+    let describe =
+        format!("consumer-groups --bootstrap-server {server} --describe --group billing --members");
+    let table = chiplog(&Vec::from_iter(describe.split(' '))).succeeded();
+    let mut rows = table
+        .lines()
+        .map(|it| Vec::from_iter(it.split_whitespace()));
+    let row = rows.find(|it| it.contains(&INSTANCE)).expect(&table);
+    let body = text(of_group("billing"), Some(row[1])).i32(LEAVE_STATIC);
+    // No rack, rebalance timeout, topics, expression, assignor, partitions or tags.
+    let body = text(body, Some(INSTANCE)).i8(0).i32(-1).raw(&[0; 5]);
+    let response = node.connect().ask(HEARTBEAT, 1, &body);
+    assert_eq!(response.rest()[5..7], [0, 0], "the error code");
+}
+
 #[test]
 fn members_share_the_partitions_and_keep_them_across_a_restart() {
     let (mut node, mut application) = (start(), Application::default());
     application.join(&node, TOPIC, NEW);
     application.settle(&node);
     application.join(&node, "^ord.*", NEW);
-    application.join(&node, TOPIC, &[NEW[0], ("group.instance.id", "fixed")]);
+    application.join(&node, TOPIC, STATIC);
     let before = application.settle(&node);
     node.stop();
     node.start_again();
     assert_eq!(application.settle(&node), before);
     application.members.pop();
-    application.join(&node, TOPIC, &[NEW[0], ("group.instance.id", "fixed")]);
+    release_instance(&node);
+    application.join(&node, TOPIC, STATIC);
     assert_eq!(application.settle(&node), before);
     application.members.remove(0);
     application.settle(&node);

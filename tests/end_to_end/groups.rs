@@ -159,8 +159,10 @@ fn poll_all(members: &[BaseConsumer], count: usize) -> Vec<(i32, i64)> {
             if let Some(Ok(message)) = member.poll(Duration::from_millis(20)) {
                 seen.push((message.partition(), message.offset()));
                 let next = at("source", &[(message.partition(), message.offset() + 1, "")]);
-                // After an error, the next commit includes this offset.
-                let _ = member.commit(&next, CommitMode::Sync);
+                // After a restart, records can arrive before the coordinator accepts a commit.
+                reach("the offset is committed", SOON, || {
+                    member.commit(&next, CommitMode::Sync).ok()
+                });
             }
         }
         (seen.len() >= count).then_some(())

@@ -66,8 +66,10 @@ impl Member {
                     Offset::Offset(message.offset() + 1),
                 )
                 .expect("a valid offset");
-                // After an error, the next commit includes this offset.
-                let _ = self.consumer.commit(&next, CommitMode::Sync);
+                // After a restart, records can arrive before the coordinator accepts a commit.
+                reach("the offset is committed", SOON, || {
+                    self.consumer.commit(&next, CommitMode::Sync).ok()
+                });
                 None
             }
             Err(KafkaError::MessageConsumptionFatal(code)) => Some(code),
