@@ -23,6 +23,8 @@ mod shard_service_list;
 mod shard_threads;
 mod shortened_logs;
 mod standalone;
+#[cfg(test)]
+mod test_images;
 mod unsupported;
 mod zk_broker;
 mod zk_migration;

@@ -83,19 +83,19 @@ pub(super) fn note_log_ends(
             held_since: None,
         };
         let (name, end) = (log.topic_partition(), log.log_end_offset());
-        let committed = node
-            .directories
-            .initial_high_watermark(log)
-            .filter(|it| *it > end);
+        let directory = node.directories.id_of(log);
+        let found = FoundLog {
+            end,
+            committed: (node.directories.initial_high_watermark(log)).filter(|it| *it > end),
+            had_records: node.directories.had_records(name),
+            is_put_back: assigned.is_put_back,
+            is_copied: last_run.copied.contains(&directory),
+            is_without_reboot: last_run.without_reboot.contains(&directory),
+        };
+        let min_insync_replicas = || node.topic_settings(image, &name.topic).min_insync_replicas;
         let is_older = match is_compared {
-            true => committed.is_some() || may_be_older(node, image, state, assigned, last_run),
-            false => {
-                committed.is_some()
-                    && end > Offset::ZERO
-                    && last_run
-                        .without_reboot
-                        .contains(&node.directories.id_of(log))
-            }
+            true => found.may_be_older(me, state, min_insync_replicas),
+            false => found.was_replaced(),
         };
         // Then the metadata is the older copy, and its in-sync replicas may have fallen behind since.
         let is_newer = is_compared && newer_epoch(log, state).is_some();
@@ -104,7 +104,7 @@ pub(super) fn note_log_ends(
             newer.push(name.to_string());
         } else if is_older {
             node.comparisons.mark_incomplete(&comparison);
-            replaced.push(match committed {
+            replaced.push(match found.committed {
                 Some(committed) => format!("{name} (log end {end}, committed up to {committed})"),
                 None => format!("{name} (log end {end}, perhaps an older copy)"),
             });
@@ -124,29 +124,50 @@ pub(super) fn note_log_ends(
     }
 }
 
-/// Whether a log was deleted, or may be from a backup.
-fn may_be_older(
-    node: &SharedNodeState,
-    image: &MetadataImage,
-    state: &PartitionImage,
-    assigned: &ShardAssignedLog,
-    last_run: &LastRun,
-) -> bool {
-    let (log, directories) = (&assigned.log, &node.directories);
-    let (name, end) = (log.topic_partition(), log.log_end_offset());
-    // A newer directory that returns looks older than the run on its backup, which has not led.
-    let shorter_marks = directory_of_incomplete_log(Offset::ZERO)..directory_of_incomplete_log(end);
-    if directory_of(state, node.broker_id).is_some_and(|it| shorter_marks.contains(&it)) {
-        return false;
+/// What the files of a log directory show of one log.
+#[derive(Clone, Copy)]
+struct FoundLog {
+    end: Offset,
+    /// The high watermark of the checkpoint, if it is beyond `end`.
+    committed: Option<Offset>,
+    /// A checkpoint shows that the log was not empty.
+    had_records: bool,
+    /// Its directory is from a backup.
+    is_put_back: bool,
+    /// Its directory is in [`LastRun::copied`].
+    is_copied: bool,
+    /// Its directory is in [`LastRun::without_reboot`].
+    is_without_reboot: bool,
+}
+
+impl FoundLog {
+    /// Whether an older log has taken its place. Kafka's controller compares no logs, so a sign is not enough.
+    fn was_replaced(self) -> bool {
+        self.committed.is_some() && self.end > Offset::ZERO && self.is_without_reboot
     }
-    // With a higher minimum, the controller compares a copy like any log that was not closed.
-    let could_lead_alone = || {
-        state.eligible().next().is_none()
-            || node.topic_settings(image, &name.topic).min_insync_replicas < 2
-    };
-    assigned.is_put_back
-        || (last_run.copied.contains(&directories.id_of(log)) && could_lead_alone())
-        || (end == Offset::ZERO && directories.had_records(name))
+
+    /// Whether it lacks committed records, was deleted, or may be from a backup.
+    fn may_be_older(
+        self,
+        me: BrokerId,
+        state: &PartitionImage,
+        min_insync_replicas: impl FnOnce() -> usize,
+    ) -> bool {
+        if self.committed.is_some() {
+            return true;
+        }
+        // A newer directory that returns looks older than the run on its backup, which has not led.
+        let shorter_marks =
+            directory_of_incomplete_log(Offset::ZERO)..directory_of_incomplete_log(self.end);
+        if directory_of(state, me).is_some_and(|it| shorter_marks.contains(&it)) {
+            return false;
+        }
+        // With a higher minimum, the controller compares a copy like any log that was not closed.
+        let could_lead_alone = || state.eligible().next().is_none() || min_insync_replicas() < 2;
+        self.is_put_back
+            || (self.is_copied && could_lead_alone())
+            || (self.end == Offset::ZERO && self.had_records)
+    }
 }
 
 /// Returns when the running followers were asked, and the controller cannot elect the replicas that lack their
@@ -270,21 +291,28 @@ fn still_needed(shard: &Shard, follower: BrokerId) -> Vec<PendingReplicaComparis
     let (image, node) = (shard.image(), &shard.node);
     let mut pending = node.comparisons.pending_with(follower);
     pending.retain(|one| {
-        let is_needed = one.key.state_in(&image).is_some_and(|state| {
-            let is_followed =
-                state.last_isr().contains(&node.broker_id) && !state.isr.contains(&follower);
-            // With the feature, Kafka's controller marks the election of the last leader after a crash as unclean.
-            let keeps_records = state.recovery == LeaderRecoveryState::Recovered || image.has_elr();
-            (is_followed || state.elr.contains(&node.broker_id))
-                && keeps_records
-                && state.replicas.contains(&follower)
-        });
+        let state = one.key.state_in(&image);
+        let is_needed =
+            state.is_some_and(|it| needs_comparison(node.broker_id, follower, &image, it));
         if !is_needed {
             node.comparisons.finish(follower, &one.key);
         }
         is_needed
     });
     pending
+}
+
+/// Whether `follower` could still delete committed records that this broker lacks.
+fn needs_comparison(
+    me: BrokerId,
+    follower: BrokerId,
+    image: &MetadataImage,
+    state: &PartitionImage,
+) -> bool {
+    let is_followed = state.last_isr().contains(&me) && !state.isr.contains(&follower);
+    // With the feature, Kafka's controller marks the election of the last leader after a crash as unclean.
+    let keeps_records = state.recovery == LeaderRecoveryState::Recovered || image.has_elr();
+    (is_followed || state.elr.contains(&me)) && keeps_records && state.replicas.contains(&follower)
 }
 
 async fn query_in_time(
@@ -365,5 +393,130 @@ fn report_withheld(replicas: &[String], holder: &str) {
              back, or elect another replica with `chiplog leader-election --election-type unclean`",
             names.join(", ")
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use controller::MetadataRecord;
+    use controller::image::ELR_VERSION;
+    use controller::record::{FeatureLevelRecord, PartitionRecord};
+
+    use super::super::test_images::ControllerKind::{Chiplog, Kafka};
+    use super::super::test_images::{ME, eligible, image, state, unreplicated, with_isr};
+    use super::*;
+
+    const FOLLOWER: BrokerId = BrokerId(2);
+    const INTACT: FoundLog = FoundLog {
+        end: Offset(100),
+        committed: None,
+        had_records: true,
+        is_put_back: false,
+        is_copied: false,
+        is_without_reboot: true,
+    };
+    const SHORT: FoundLog = FoundLog {
+        committed: Some(Offset(101)),
+        ..INTACT
+    };
+    const AFTER_POWER_LOSS: FoundLog = FoundLog {
+        is_without_reboot: false,
+        ..SHORT
+    };
+    const PUT_BACK: FoundLog = FoundLog {
+        is_put_back: true,
+        ..INTACT
+    };
+
+    fn may_be_older(log: FoundLog, partition: PartitionRecord, min_insync_replicas: usize) -> bool {
+        log.may_be_older(ME, state(&image(Chiplog, partition)), || {
+            min_insync_replicas
+        })
+    }
+
+    fn is_needed(partition: PartitionRecord) -> bool {
+        let image = image(Kafka, partition);
+        needs_comparison(ME, FOLLOWER, &image, state(&image))
+    }
+
+    #[test]
+    fn a_short_log_was_replaced_unless_the_power_may_have_failed() {
+        assert!(SHORT.was_replaced());
+        assert!(!AFTER_POWER_LOSS.was_replaced());
+        assert!(!INTACT.was_replaced());
+        assert!(!PUT_BACK.was_replaced());
+        // `lost_logs` decides on a missing log.
+        let end = Offset::ZERO;
+        assert!(!FoundLog { end, ..SHORT }.was_replaced());
+    }
+
+    #[test]
+    fn any_sign_of_an_older_log_counts_under_chiplogs_controller() {
+        let is_older = |log| may_be_older(log, with_isr(&[1]), 2);
+        assert!(!is_older(INTACT));
+        assert!(is_older(SHORT));
+        assert!(is_older(AFTER_POWER_LOSS));
+        assert!(is_older(PUT_BACK));
+        for had_records in [true, false] {
+            let emptied = FoundLog {
+                end: Offset::ZERO,
+                had_records,
+                ..INTACT
+            };
+            assert_eq!(is_older(emptied), had_records);
+        }
+    }
+
+    #[test]
+    fn a_copied_log_counts_as_older_only_if_it_could_lead_alone() {
+        let copied = FoundLog {
+            is_copied: true,
+            ..INTACT
+        };
+        let with_eligible_follower = || PartitionRecord {
+            chiplog_eligible: Some(vec![FOLLOWER.0]),
+            ..with_isr(&[1])
+        };
+        assert!(may_be_older(copied, with_isr(&[1]), 2));
+        assert!(may_be_older(copied, with_eligible_follower(), 1));
+        assert!(!may_be_older(copied, with_eligible_follower(), 2));
+    }
+
+    #[test]
+    fn a_log_that_is_longer_than_the_withheld_one_has_returned() {
+        let withheld_at = |end| {
+            let mut partition = with_isr(&[1]);
+            partition.directories[0] = directory_of_incomplete_log(Offset(end));
+            partition
+        };
+        assert!(!may_be_older(PUT_BACK, withheld_at(99), 1));
+        assert!(may_be_older(PUT_BACK, withheld_at(100), 1));
+        assert!(may_be_older(SHORT, withheld_at(99), 1));
+    }
+
+    #[test]
+    fn a_comparison_is_needed_until_the_follower_is_in_sync_or_removed() {
+        assert!(is_needed(with_isr(&[1])));
+        assert!(is_needed(eligible()));
+        assert!(!is_needed(with_isr(&[1, 2])));
+        assert!(!is_needed(with_isr(&[2])));
+        assert!(!is_needed(unreplicated()));
+    }
+
+    #[test]
+    fn an_unclean_election_ends_a_comparison_unless_there_are_eligible_replicas() {
+        let recovering = PartitionRecord {
+            leader: ME.0,
+            leader_recovery_state: 1,
+            ..with_isr(&[1])
+        };
+        let mut image = image(Kafka, recovering);
+        assert!(!needs_comparison(ME, FOLLOWER, &image, state(&image)));
+        let level = FeatureLevelRecord {
+            name: ELR_VERSION.into(),
+            feature_level: 1,
+        };
+        image.apply(&MetadataRecord::FeatureLevel(level)).unwrap();
+        assert!(needs_comparison(ME, FOLLOWER, &image, state(&image)));
     }
 }

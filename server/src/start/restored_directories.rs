@@ -50,6 +50,16 @@ pub(super) struct MetadataLogEndAtStart {
     end: Option<Offset>,
 }
 
+/// What a log directory's files show of the last run that used it.
+#[derive(Clone, Copy)]
+struct FoundDirectory<'a> {
+    id: Uuid,
+    path: &'a Path,
+    /// The epoch in its marker of a clean shutdown.
+    closed: Option<BrokerEpoch>,
+    run: Option<FoundRunCheckpoint>,
+}
+
 /// Why a directory is taken for a backup.
 struct BackupEvidence {
     /// What follows the directory's name in a message.
@@ -102,19 +112,39 @@ pub(super) fn check(
     last: &ServedBrokerRegistration,
     copy: &MetadataLogEndAtStart,
 ) -> Result<Vec<Uuid>, RestoredLogDirError> {
+    let read = |(id, path, closed)| FoundDirectory {
+        id,
+        path,
+        closed,
+        run: read_run(path),
+    };
+    let directories = Vec::from_iter(opener.clean_shutdown_epochs().map(read));
+    find_put_back(&directories, image, last, copy)
+}
+
+fn find_put_back(
+    directories: &[FoundDirectory<'_>],
+    image: &MetadataImage,
+    last: &ServedBrokerRegistration,
+    copy: &MetadataLogEndAtStart,
+) -> Result<Vec<Uuid>, RestoredLogDirError> {
     let (served, mut put_back) = (&last.registration, Vec::new());
     // The markers of ZooKeeper mode have epochs of another kind.
     if served.is_migrating_zk_broker {
         return Ok(put_back);
     }
-    let directories = opener.clean_shutdown_epochs();
-    let directories: Vec<_> = directories.map(|it| (it, read_run(it.1))).collect();
     // Kafka does not replace the file, so only one from the last run shows that the others should be.
-    let has_last_run = (directories.iter().filter_map(|(_, run)| *run))
+    let has_last_run = (directories.iter().filter_map(|it| it.run))
         .any(|found| found.run.broker_epoch == served.epoch);
     let is_compared =
         are_recorded(image) && image.broker(served.id).is_some_and(|it| it.compares_logs);
-    for ((id, path, closed), run) in directories {
+    for &FoundDirectory {
+        id,
+        path,
+        closed,
+        run,
+    } in directories
+    {
         let run = run.filter(|_| has_last_run && closed.is_none());
         let run = run.map(|it| FoundRunCheckpoint {
             is_copy: it.is_copy && !is_compared,
@@ -292,4 +322,182 @@ fn last_in_sync(
         }
     }
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use controller::record::PartitionRecord;
+
+    use super::super::test_images::ControllerKind::{self, Chiplog, Kafka};
+    use super::super::test_images::{
+        DIRECTORY, EPOCH, ME, SECOND_DIRECTORY, eligible, image, unreplicated, with_isr,
+    };
+    use super::*;
+
+    const EARLIER: BrokerEpoch = BrokerEpoch(EPOCH.0 - 1);
+    const LATER: BrokerEpoch = BrokerEpoch(EPOCH.0 + 1);
+    const RAN_AT: Offset = Offset(80);
+
+    /// The arguments of [`find_put_back`] other than the directories.
+    struct Start {
+        image: MetadataImage,
+        last: ServedBrokerRegistration,
+        copy: MetadataLogEndAtStart,
+    }
+
+    impl Start {
+        /// With a complete copy of the metadata log.
+        fn new(controller: ControllerKind, partition: PartitionRecord) -> Start {
+            let image = image(controller, partition);
+            let last = ServedBrokerRegistration {
+                registration: image.broker(ME).unwrap().clone(),
+                ran_at: RAN_AT,
+                ran_long_after: None,
+            };
+            let copy = MetadataLogEndAtStart {
+                directory: "metadata".into(),
+                end: Some(RAN_AT.next()),
+            };
+            Start { image, last, copy }
+        }
+
+        /// The case in which a backup is refused.
+        fn last_in_sync_under_kafka() -> Start {
+            Start::new(Kafka, with_isr(&[1]))
+        }
+
+        fn put_back(&self, directories: &[FoundDirectory<'_>]) -> Vec<Uuid> {
+            find_put_back(directories, &self.image, &self.last, &self.copy).unwrap()
+        }
+
+        fn refusal(&self, directories: &[FoundDirectory<'_>]) -> RestoredLogDirError {
+            find_put_back(directories, &self.image, &self.last, &self.copy).unwrap_err()
+        }
+    }
+
+    fn closed_in(epoch: BrokerEpoch) -> FoundDirectory<'static> {
+        FoundDirectory {
+            closed: Some(epoch),
+            ..crashed_in(epoch)
+        }
+    }
+
+    fn crashed_in(broker_epoch: BrokerEpoch) -> FoundDirectory<'static> {
+        let run = KraftBrokerRunCheckpoint {
+            broker_epoch,
+            metadata_offset: RAN_AT,
+            ran_at: None,
+        };
+        FoundDirectory {
+            id: DIRECTORY,
+            path: Path::new("data"),
+            closed: None,
+            run: Some(FoundRunCheckpoint {
+                run,
+                is_copy: false,
+                is_of_this_boot: true,
+            }),
+        }
+    }
+
+    #[test]
+    fn a_directory_of_the_last_run_or_of_a_later_attempt_is_accepted() {
+        let start = Start::last_in_sync_under_kafka();
+        for epoch in [EPOCH, LATER, BrokerEpoch::NONE] {
+            assert_eq!(start.put_back(&[closed_in(epoch)]), []);
+            assert_eq!(start.put_back(&[crashed_in(epoch)]), []);
+        }
+    }
+
+    #[test]
+    fn an_older_marker_is_refused_with_the_file_to_remove() {
+        let refusal = Start::last_in_sync_under_kafka().refusal(&[closed_in(EARLIER)]);
+        assert_eq!(refusal.files, "data/.kafka_cleanshutdown");
+        assert_eq!((refusal.count, &*refusal.names), (1, "t-0"));
+        let refusal = Start::new(Kafka, eligible()).refusal(&[closed_in(EARLIER)]);
+        assert_eq!(refusal.names, "t-0");
+    }
+
+    #[test]
+    fn a_backup_is_only_reported_if_no_follower_would_lose_records() {
+        for start in [
+            Start::new(Chiplog, with_isr(&[1])),
+            Start::new(Kafka, with_isr(&[1, 2])),
+            Start::new(Kafka, with_isr(&[2])),
+            Start::new(Kafka, unreplicated()),
+        ] {
+            assert_eq!(start.put_back(&[closed_in(EARLIER)]), [DIRECTORY]);
+        }
+        let without_replica = FoundDirectory {
+            id: SECOND_DIRECTORY,
+            ..closed_in(EARLIER)
+        };
+        let start = Start::last_in_sync_under_kafka();
+        let put_back = start.put_back(&[closed_in(EPOCH), without_replica]);
+        assert_eq!(put_back, [SECOND_DIRECTORY]);
+    }
+
+    #[test]
+    fn a_short_metadata_log_shows_a_backup_only_without_a_marker() {
+        let mut start = Start::last_in_sync_under_kafka();
+        start.copy.end = Some(RAN_AT);
+        let refusal = start.refusal(&[crashed_in(EPOCH)]);
+        let file = unverified_end::path(&start.copy.directory);
+        assert_eq!(Path::new(&refusal.files), file);
+        assert_eq!(start.put_back(&[closed_in(EPOCH)]), []);
+        start.copy.end = None;
+        assert_eq!(start.put_back(&[crashed_in(EPOCH)]), []);
+    }
+
+    #[test]
+    fn an_earlier_run_shows_a_backup_only_beside_the_last_run() {
+        let start = Start::last_in_sync_under_kafka();
+        // Kafka may have run since.
+        assert_eq!(start.put_back(&[crashed_in(EARLIER)]), []);
+        let current = FoundDirectory {
+            id: SECOND_DIRECTORY,
+            ..crashed_in(EPOCH)
+        };
+        let refusal = start.refusal(&[crashed_in(EARLIER), current]);
+        assert_eq!(refusal.files, "data/chiplog.run");
+        assert_eq!(start.put_back(&[crashed_in(LATER), current]), []);
+    }
+
+    #[test]
+    fn a_copy_after_a_crash_is_refused_only_under_kafkas_controller() {
+        let mut copied = crashed_in(EPOCH);
+        copied.run.as_mut().unwrap().is_copy = true;
+        let start = Start::last_in_sync_under_kafka();
+        let refusal = start.refusal(&[copied]);
+        assert!(refusal.evidence.starts_with("may be an older copy"));
+        assert_eq!(Start::new(Chiplog, with_isr(&[1])).put_back(&[copied]), []);
+        copied.closed = Some(EPOCH);
+        assert_eq!(start.put_back(&[copied]), []);
+    }
+
+    #[test]
+    fn a_run_that_went_on_for_minutes_shows_a_backup_to_later_attempts_too() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut found = FoundDirectory {
+            path: directory.path(),
+            ..crashed_in(EPOCH)
+        };
+        let mut start = Start::last_in_sync_under_kafka();
+        start.last.ran_long_after = Some(RAN_AT);
+        assert_eq!(start.put_back(&[found]), []);
+        start.last.ran_long_after = Some(RAN_AT.next());
+        let first = start.refusal(&[found]);
+        start.last.ran_long_after = None;
+        found.run = read_run(found.path);
+        assert_eq!(start.refusal(&[found]).evidence, first.evidence);
+    }
+
+    #[test]
+    fn markers_of_zookeeper_mode_are_not_compared() {
+        let mut start = Start::last_in_sync_under_kafka();
+        Arc::make_mut(&mut start.last.registration).is_migrating_zk_broker = true;
+        assert_eq!(start.put_back(&[closed_in(EARLIER)]), []);
+    }
 }
