@@ -1,6 +1,8 @@
 //! Groups and transactions between Kafka and chiplog. Shows: the members of a group keep their
 //! partitions and offsets when its coordinator moves; transactions include partitions of both brokers,
 //! whichever of them coordinates; producers see no error when chiplog stops.
+//!
+//! The other broker is Kafka only in a full check. Every check has coordinators of both kinds in `mixed/rolling`.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::thread;
@@ -27,7 +29,7 @@ const AT_KAFKA: &str = "a";
 const POLL: Duration = Duration::from_millis(100);
 
 fn start() -> Cluster {
-    start_with(BrokerKind::Kafka, "3.9")
+    start_with(kafka_in_full_check(), "3.9")
 }
 
 /// Starts this controller and chiplog with this `inter.broker.protocol.version`.

@@ -19,17 +19,17 @@ fn the_last_record_is_readable_after_a_stop_with_kraft() {
     assert_readable_after_hand_overs(MetadataService::Kraft(quorum), BrokerKind::Chiplog);
 }
 
-#[test]
-fn the_last_record_is_readable_after_a_stop_with_zookeeper() {
-    assert_readable_after_hand_overs(MetadataService::SharedZooKeeper, BrokerKind::Chiplog);
-}
-
 mod long {
     use super::*;
 
     #[test]
     fn the_last_record_is_readable_on_a_follower_of_kafka() {
         assert_readable_after_hand_overs(MetadataService::SharedZooKeeper, BrokerKind::Kafka);
+    }
+
+    #[test]
+    fn the_last_record_is_readable_after_a_stop_with_zookeeper() {
+        assert_readable_after_hand_overs(MetadataService::SharedZooKeeper, BrokerKind::Chiplog);
     }
 }
 

@@ -34,11 +34,6 @@ fn check_replication(cluster: &mut Cluster) {
 }
 
 #[test]
-fn chiplog_replicates_topics_whose_ids_the_controller_does_not_send() {
-    check_replication(&mut start_with(BrokerKind::Kafka, "2.8-IV0"));
-}
-
-#[test]
 fn chiplog_controls_kafka_with_the_oldest_protocol_and_a_control_plane() {
     let mut cluster = Cluster::start(ClusterOptions::default());
     let with_control_plane = |setup: Setup| {
@@ -76,5 +71,10 @@ mod long {
         let mut cluster = start_with(BrokerKind::Kafka, "2.8");
         check_transactions(&cluster);
         check_replication(&mut cluster);
+    }
+
+    #[test]
+    fn chiplog_replicates_topics_whose_ids_the_controller_does_not_send() {
+        check_replication(&mut start_with(BrokerKind::Kafka, "2.8-IV0"));
     }
 }

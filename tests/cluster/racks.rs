@@ -1,10 +1,10 @@
-//! Consumers that read from the replica in their rack (KIP-392), with Kafka in rack `a` and chiplog in rack `b`.
+//! Consumers that read from the replica in their rack (KIP-392), with a broker in rack `a` and chiplog in rack `b`.
 //! Shows: either one sends consumers to the other as its follower, which returns committed records only; without
-//! a replica in their rack they read from the leader, also when their follower is gone.
+//! a replica in their rack they read from the leader, also when their follower is gone. The first broker is Kafka in a full check.
 
 use std::sync::atomic::{AtomicI32, Ordering};
 
-use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, POLL};
+use chiplog_tests::cluster::{Cluster, ClusterOptions, POLL};
 use chiplog_tests::state::{SOON, reach};
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext};
@@ -12,7 +12,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{ClientContext, Message, Offset, Statistics, TopicPartitionList};
 
 use super::replication::create;
-use super::{CHIPLOG, KAFKA, in_pair, pair};
+use super::{CHIPLOG, KAFKA, in_pair, kafka_in_full_check, pair};
 
 fn start() -> Cluster {
     let selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
@@ -23,7 +23,7 @@ fn start() -> Cluster {
                 .set("replica.selector.class", selector)
                 .set("transaction.state.log.num.partitions", "1")
         },
-        ..pair(BrokerKind::Kafka)
+        ..pair(kafka_in_full_check())
     })
 }
 

@@ -65,11 +65,15 @@ fn groups_are_consistent_with_commits() {
 }
 
 #[test]
-fn groups_are_consistent_with_transactions() {
-    run_group(CommitMode::Transactions, false);
-}
-
-#[test]
 fn groups_are_consistent_with_stalled_members() {
     run_group(CommitMode::Transactions, true);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn groups_are_consistent_with_transactions() {
+        run_group(CommitMode::Transactions, false);
+    }
 }

@@ -292,16 +292,20 @@ fn write_transactions(node: &Node) {
     }
 }
 
-#[test]
-fn output_for_kafka_files_matches_kafka() {
-    let setup = Setup::new()
-        .of(Target::Kafka)
-        .set("transaction.state.log.replication.factor", "1")
-        .set("transaction.state.log.min.isr", "1")
-        .set("transaction.state.log.num.partitions", "1");
-    let mut node = Node::start_with(setup);
-    fill(&node, compared_records());
-    write_transactions(&node);
-    node.stop();
-    assert_same_dumps(&node);
+mod long {
+    use super::*;
+
+    #[test]
+    fn output_for_kafka_files_matches_kafka() {
+        let setup = Setup::new()
+            .of(Target::Kafka)
+            .set("transaction.state.log.replication.factor", "1")
+            .set("transaction.state.log.min.isr", "1")
+            .set("transaction.state.log.num.partitions", "1");
+        let mut node = Node::start_with(setup);
+        fill(&node, compared_records());
+        write_transactions(&node);
+        node.stop();
+        assert_same_dumps(&node);
+    }
 }

@@ -229,25 +229,6 @@ fn a_kraft_node_migrates_to_chiplog_and_back() {
     );
 }
 
-#[test]
-fn older_metadata_versions_migrate_back_to_kafka() {
-    // Kafka formats the directory with this version. Directories of logs are recorded since
-    // 3.7-IV2.
-    let setup = setup().set("inter.broker.protocol.version", "3.5-IV0");
-    let mut node = Node::start_with(setup.of(Target::Kafka));
-    node.create_topic("by-kafka", 1);
-    node.stop();
-    node.start_again_as(Target::Chiplog);
-    node.create_topic("by-chiplog", 1);
-    node.stop();
-    node.start_again_as(Target::Kafka);
-    let server = node.bootstrap();
-    let listed = run(Tool::Topics, &["--bootstrap-server", &server, "--list"]).succeeded();
-    for topic in ["by-kafka", "by-chiplog"] {
-        assert!(listed.lines().any(|line| line == topic), "{listed}");
-    }
-}
-
 /// Returns the offsets in the names of the metadata log's files with this extension.
 fn metadata_offsets(node: &Node, extension: &str) -> Vec<i64> {
     let files = metadata_files(node, extension);
@@ -262,7 +243,7 @@ fn metadata_offsets(node: &Node, extension: &str) -> Vec<i64> {
 }
 
 #[test]
-fn kafka_opens_a_truncated_metadata_log() {
+fn a_truncated_metadata_log_is_opened() {
     let setup = setup()
         .for_kafka_3()
         .of(Target::Chiplog)
@@ -290,7 +271,9 @@ fn kafka_opens_a_truncated_metadata_log() {
         &metadata_files(&node, "checkpoint"),
         &flags,
     ));
-    for target in [Target::Chiplog, Target::Kafka] {
+    // Every check has Kafka load a snapshot of chiplog in `a_kraft_node_migrates_to_chiplog_and_back`.
+    let kafka = is_full_check().then_some(Target::Kafka);
+    for target in [Target::Chiplog].into_iter().chain(kafka) {
         node.start_again_as(target);
         let server = node.bootstrap();
         let listed = run(Tool::Topics, &["--bootstrap-server", &server, "--list"]).succeeded();
@@ -345,5 +328,24 @@ mod long {
         // Starts chiplog again, which applies the changes that Kafka made.
         node.start_again_as(Target::Chiplog);
         assert_eq!(without_configs(&visible(&node)), without_configs(&by_kafka));
+    }
+
+    #[test]
+    fn older_metadata_versions_migrate_back_to_kafka() {
+        // Kafka formats the directory with this version. Directories of logs are recorded since
+        // 3.7-IV2.
+        let setup = setup().set("inter.broker.protocol.version", "3.5-IV0");
+        let mut node = Node::start_with(setup.of(Target::Kafka));
+        node.create_topic("by-kafka", 1);
+        node.stop();
+        node.start_again_as(Target::Chiplog);
+        node.create_topic("by-chiplog", 1);
+        node.stop();
+        node.start_again_as(Target::Kafka);
+        let server = node.bootstrap();
+        let listed = run(Tool::Topics, &["--bootstrap-server", &server, "--list"]).succeeded();
+        for topic in ["by-kafka", "by-chiplog"] {
+            assert!(listed.lines().any(|line| line == topic), "{listed}");
+        }
     }
 }

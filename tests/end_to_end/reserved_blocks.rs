@@ -17,11 +17,6 @@ fn ext4_gives_reserved_blocks_back() {
 }
 
 #[test]
-fn xfs_gives_reserved_blocks_back() {
-    assert_no_space_is_lost("xfs", Reserves::Yes);
-}
-
-#[test]
 fn nothing_is_reserved_on_btrfs() {
     assert_no_space_is_lost("btrfs", Reserves::No);
 }
@@ -74,5 +69,14 @@ fn assert_no_space_is_lost(file_system: &str, reserves: Reserves) {
             lost < OTHER_BYTES_MAX,
             "{topic}: {lost} bytes are used besides the {written} of the segments"
         );
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn xfs_gives_reserved_blocks_back() {
+        assert_no_space_is_lost("xfs", Reserves::Yes);
     }
 }

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use chiplog_tests::command_line::chiplog;
+use chiplog_tests::is_full_check;
 use chiplog_tests::java::{self, Tool};
 use chiplog_tests::node::{KafkaRelease, Node, Setup, Target};
 use chiplog_tests::paths::free_port;
@@ -23,7 +24,8 @@ const BATCHES_PER_ROUND: usize = 4;
 fn a_directory_of_kafka_is_verified_and_repaired() {
     let mut node = written_by(setup().set("node.id", "1").of(Target::Kafka));
     let expected = damage_and_repair(&node);
-    for target in [Target::Chiplog, Target::Kafka] {
+    let kafka = is_full_check().then_some(Target::Kafka);
+    for target in [Target::Chiplog].into_iter().chain(kafka) {
         node.start_again_as(target);
         assert_served(&mut node, &expected);
     }

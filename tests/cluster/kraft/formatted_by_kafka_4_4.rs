@@ -39,11 +39,6 @@ impl Log {
 }
 
 #[test]
-fn a_broker_starts_under_a_static_quorum() {
-    assert_quorum_starts(KraftRoles::Separate, KraftVoterSource::Static, Log::New);
-}
-
-#[test]
 fn combined_nodes_of_a_dynamic_quorum_share_the_leaders_users() {
     assert_quorum_starts(KraftRoles::Combined, KraftVoterSource::Dynamic, Log::New);
 }
@@ -191,4 +186,13 @@ fn begin_without_first_records(directory: &Path) {
         .join(METADATA_LOG)
         .join("00000000000000000000.log");
     fs::write(segment, batch).unwrap();
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_broker_starts_under_a_static_quorum() {
+        assert_quorum_starts(KraftRoles::Separate, KraftVoterSource::Static, Log::New);
+    }
 }

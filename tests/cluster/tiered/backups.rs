@@ -110,23 +110,6 @@ fn older_metadata_deletes_no_object() {
 }
 
 #[test]
-fn older_metadata_deletes_no_object_of_kafka_or_an_earlier_release() {
-    let store = Store::directory();
-    let node = tiered::node(&store);
-    Log::create(&node, "earlier").tier(&node, 1);
-    let unmark = |data: &Path| fs::remove_file(data.join("t-0/chiplog.tiered")).unwrap();
-    let (node, mut log) = with_older_metadata(&store, node, unmark);
-    assert_tiering_resumes(&node, &store, &mut log);
-}
-
-#[test]
-fn metadata_from_before_the_first_tiered_topic_gets_the_segments_of_the_store() {
-    let store = Store::directory();
-    let (node, mut log) = with_older_metadata(&store, tiered::node(&store), |_| {});
-    assert_tiering_resumes(&node, &store, &mut log);
-}
-
-#[test]
 fn remote_records_that_older_metadata_lacks_are_deleted_on_request() {
     let store = Store::directory();
     let node = tiered::node(&store);
@@ -160,35 +143,6 @@ fn a_lost_metadata_log_deletes_no_object() {
     node.start_again();
     assert_tiering_resumes(&node, &store, &mut log);
     lost.assert_complete(&node);
-}
-
-#[test]
-fn a_restored_controller_deletes_no_object() {
-    let store = Store::directory();
-    let mut cluster = tiered::cluster(&store, 2);
-    Log::create_on(&cluster, "earlier", &[1, 2]).tier(&cluster[1], 1);
-    cluster.create_topic_on("t", &[1, 2], 1);
-    cluster.quorum_mut()[101].stop();
-    let backup = Backup::of(&cluster.quorum()[101].log_directory());
-    cluster.quorum_mut()[101].start_again();
-    tiered::alter(&cluster[1], "t", &format!("{TIER},segment.bytes=1048576"));
-    let mut log = Log::new("t", 0);
-    for leader in [2, 1, 2, 1] {
-        tiered::reassign(&cluster, "t", &[leader, 3 - leader]);
-        log.tier(&cluster[leader], 1);
-    }
-    for id in [2, 1] {
-        cluster[id].stop();
-        fs::remove_dir_all(cluster[id].log_directory().join(METADATA_LOG)).unwrap();
-    }
-    cluster.quorum_mut()[101].stop();
-    backup.put_back();
-    cluster.quorum_mut()[101].start_again();
-    cluster.start_all_again();
-    let leader = cluster.leader_in_sync("t");
-    assert_tiering_resumes(&cluster[leader], &store, &mut log);
-    tiered::reassign(&cluster, "t", &[3 - leader, leader]);
-    log.assert_complete(&cluster[3 - leader]);
 }
 
 #[test]
@@ -284,7 +238,7 @@ pub fn start_without_store(node: &mut Node, store: &Store) {
 
 #[test]
 fn a_backup_continues_after_the_records_in_the_store() {
-    for store in [Store::directory(), Store::s3()] {
+    for store in Store::of_this_check() {
         let (mut node, _, mut log) = put_back_backup(&store);
         node.start_again();
         assert_eq!(log.offset(&node, LATEST), 400);
@@ -360,26 +314,6 @@ fn records_that_were_written_to_a_backup_during_an_outage_stay() {
 }
 
 #[test]
-fn a_backup_from_before_tiering_continues_too() {
-    let store = Store::directory();
-    let mut node = tiered::node(&store);
-    node.create_topic_with("t", 1, &[("segment.bytes", "1048576")]);
-    let mut log = Log::new("t", 0);
-    log.write(&node, 2);
-    node.stop();
-    let backup = Backup::of(&node.log_directory());
-    node.start_again();
-    tiered::alter(&node, "t", TIER);
-    let end = log.tier(&node, 2);
-    log.batches.retain(|it| it.offset < end);
-    node.stop();
-    backup.put_back();
-    node.start_again();
-    assert_eq!(log.offset(&node, LATEST), end);
-    assert_tiering_resumes(&node, &store, &mut log);
-}
-
-#[test]
 fn new_records_that_are_only_in_the_store_are_not_given_up_for_earlier_ones() {
     let store = Store::s3();
     let (mut node, mut log, _) = put_back_backup(&store);
@@ -443,4 +377,74 @@ fn followers_with_stores_of_their_own_keep_their_segments() {
     tiered::reassign(&cluster, "t", &[2, 1]);
     assert_eq!(log.offset(&cluster[2], EARLIEST_LOCAL), 0);
     log.assert_complete(&cluster[2]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn older_metadata_deletes_no_object_of_kafka_or_an_earlier_release() {
+        let store = Store::directory();
+        let node = tiered::node(&store);
+        Log::create(&node, "earlier").tier(&node, 1);
+        let unmark = |data: &Path| fs::remove_file(data.join("t-0/chiplog.tiered")).unwrap();
+        let (node, mut log) = with_older_metadata(&store, node, unmark);
+        assert_tiering_resumes(&node, &store, &mut log);
+    }
+
+    #[test]
+    fn metadata_from_before_the_first_tiered_topic_gets_the_segments_of_the_store() {
+        let store = Store::directory();
+        let (node, mut log) = with_older_metadata(&store, tiered::node(&store), |_| {});
+        assert_tiering_resumes(&node, &store, &mut log);
+    }
+
+    #[test]
+    fn a_restored_controller_deletes_no_object() {
+        let store = Store::directory();
+        let mut cluster = tiered::cluster(&store, 2);
+        Log::create_on(&cluster, "earlier", &[1, 2]).tier(&cluster[1], 1);
+        cluster.create_topic_on("t", &[1, 2], 1);
+        cluster.quorum_mut()[101].stop();
+        let backup = Backup::of(&cluster.quorum()[101].log_directory());
+        cluster.quorum_mut()[101].start_again();
+        tiered::alter(&cluster[1], "t", &format!("{TIER},segment.bytes=1048576"));
+        let mut log = Log::new("t", 0);
+        for leader in [2, 1, 2, 1] {
+            tiered::reassign(&cluster, "t", &[leader, 3 - leader]);
+            log.tier(&cluster[leader], 1);
+        }
+        for id in [2, 1] {
+            cluster[id].stop();
+            fs::remove_dir_all(cluster[id].log_directory().join(METADATA_LOG)).unwrap();
+        }
+        cluster.quorum_mut()[101].stop();
+        backup.put_back();
+        cluster.quorum_mut()[101].start_again();
+        cluster.start_all_again();
+        let leader = cluster.leader_in_sync("t");
+        assert_tiering_resumes(&cluster[leader], &store, &mut log);
+        tiered::reassign(&cluster, "t", &[3 - leader, leader]);
+        log.assert_complete(&cluster[3 - leader]);
+    }
+
+    #[test]
+    fn a_backup_from_before_tiering_continues_too() {
+        let store = Store::directory();
+        let mut node = tiered::node(&store);
+        node.create_topic_with("t", 1, &[("segment.bytes", "1048576")]);
+        let mut log = Log::new("t", 0);
+        log.write(&node, 2);
+        node.stop();
+        let backup = Backup::of(&node.log_directory());
+        node.start_again();
+        tiered::alter(&node, "t", TIER);
+        let end = log.tier(&node, 2);
+        log.batches.retain(|it| it.offset < end);
+        node.stop();
+        backup.put_back();
+        node.start_again();
+        assert_eq!(log.offset(&node, LATEST), end);
+        assert_tiering_resumes(&node, &store, &mut log);
+    }
 }

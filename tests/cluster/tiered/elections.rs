@@ -87,16 +87,20 @@ pub fn assert_lost_branch_is_hidden(third: Target, common_batches: usize, more_b
 }
 
 #[test]
-fn an_unclean_election_hides_a_shorter_branch() {
-    assert_lost_branch_is_hidden(Chiplog, 30, 85);
-}
-
-#[test]
 fn an_unclean_election_hides_a_longer_branch() {
     assert_lost_branch_is_hidden(Chiplog, 30, 2);
 }
 
-#[test]
-fn an_unclean_election_hides_a_branch_from_the_end_of_a_segment() {
-    assert_lost_branch_is_hidden(Chiplog, 40, 25);
+mod long {
+    use super::*;
+
+    #[test]
+    fn an_unclean_election_hides_a_shorter_branch() {
+        assert_lost_branch_is_hidden(Chiplog, 30, 85);
+    }
+
+    #[test]
+    fn an_unclean_election_hides_a_branch_from_the_end_of_a_segment() {
+        assert_lost_branch_is_hidden(Chiplog, 40, 25);
+    }
 }

@@ -191,18 +191,6 @@ fn retention_by_time_needs_no_store_also_after_a_restart() {
 }
 
 #[test]
-fn retention_by_size_needs_no_store() {
-    let store = Store::s3();
-    let node = small_node(&store);
-    let log = log_in_outage(&node, &store, Fault::Stall);
-    fill(&node);
-    tiered::alter(&node, "t", "retention.bytes=2000000");
-    log.wait_for_offset(&node, EARLIEST, 1100);
-    tiered::alter(&node, "t", "retention.bytes=-1");
-    assert_only_the_old_records_go(&node, &store, log);
-}
-
-#[test]
 fn delete_records_needs_no_store() {
     let store = Store::s3();
     let node = small_node(&store);
@@ -234,5 +222,21 @@ fn retention_waits_for_no_stalled_request_and_ends_expired_uploads() {
     let output = node.output();
     for line in ["timed out", "copied offsets 100"] {
         assert!(!output.contains(line), "{output}");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn retention_by_size_needs_no_store() {
+        let store = Store::s3();
+        let node = small_node(&store);
+        let log = log_in_outage(&node, &store, Fault::Stall);
+        fill(&node);
+        tiered::alter(&node, "t", "retention.bytes=2000000");
+        log.wait_for_offset(&node, EARLIEST, 1100);
+        tiered::alter(&node, "t", "retention.bytes=-1");
+        assert_only_the_old_records_go(&node, &store, log);
     }
 }

@@ -66,19 +66,6 @@ fn a_kill_between_the_parts_of_an_upload_loses_nothing() {
 }
 
 #[test]
-fn a_kill_leaves_no_partial_file_in_a_directory() {
-    let store = Store::directory();
-    let rate = "remote.log.manager.copy.max.bytes.per.second";
-    let mut node = Node::start_with(tiered::setup(&store).set(rate, "1500000"));
-    let log = write_large_segment(&node);
-    store.wait_until("t", "the copy has begun", |starts| !starts.is_empty());
-    node.kill();
-    assert!(store.keys_of("t", ".rsm-manifest").is_empty());
-    node.unset(rate);
-    assert_large_segment_is_copied_again(node, &store, &log);
-}
-
-#[test]
 fn a_kill_before_the_finish_is_replicated_loses_nothing() {
     let store = Store::s3();
     let mut cluster = tiered::cluster(&store, 2);
@@ -194,4 +181,21 @@ fn disabling_continues_after_a_kill() {
 
 fn deletions(fault: Fault) -> impl Fn(&Request) -> Option<Fault> {
     move |request| request.is_deletion().then_some(fault)
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_kill_leaves_no_partial_file_in_a_directory() {
+        let store = Store::directory();
+        let rate = "remote.log.manager.copy.max.bytes.per.second";
+        let mut node = Node::start_with(tiered::setup(&store).set(rate, "1500000"));
+        let log = write_large_segment(&node);
+        store.wait_until("t", "the copy has begun", |starts| !starts.is_empty());
+        node.kill();
+        assert!(store.keys_of("t", ".rsm-manifest").is_empty());
+        node.unset(rate);
+        assert_large_segment_is_copied_again(node, &store, &log);
+    }
 }

@@ -104,7 +104,7 @@ fn nothing_is_copied_under_a_mistyped_prefix() {
 
 #[test]
 fn copying_goes_on_in_a_store_that_was_emptied() {
-    for store in [Store::directory(), Store::s3()] {
+    for store in Store::of_this_check() {
         let mut node = tiered::node(&store);
         let mut log = Log::create(&node, "t");
         log.tier(&node, 3);

@@ -52,11 +52,6 @@ fn nothing_is_lost_while_the_store_stalls() {
 }
 
 #[test]
-fn nothing_is_lost_while_the_store_holds_its_responses() {
-    assert_nothing_is_lost(Fault::StallResponse);
-}
-
-#[test]
 fn a_node_stops_and_starts_while_the_store_stalls() {
     let store = Store::s3();
     let mut node = tiered::node(&store);
@@ -128,11 +123,6 @@ fn a_wrong_bucket_is_named_and_loses_nothing() {
 }
 
 #[test]
-fn a_wrong_key_is_named_and_loses_nothing() {
-    assert_mistake_is_named("aws.access.key.id", "unknown", "access.key.id");
-}
-
-#[test]
 fn a_wrong_secret_is_named_and_loses_nothing() {
     assert_mistake_is_named(
         "aws.secret.access.key",
@@ -145,4 +135,18 @@ fn a_wrong_secret_is_named_and_loses_nothing() {
 fn a_wrong_endpoint_is_named_and_loses_nothing() {
     let unused = format!("http://127.0.0.1:{}", free_port());
     assert_mistake_is_named("s3.endpoint.url", &unused, &unused);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn nothing_is_lost_while_the_store_holds_its_responses() {
+        assert_nothing_is_lost(Fault::StallResponse);
+    }
+
+    #[test]
+    fn a_wrong_key_is_named_and_loses_nothing() {
+        assert_mistake_is_named("aws.access.key.id", "unknown", "access.key.id");
+    }
 }

@@ -104,50 +104,6 @@ fn start_offset(node: &Node, topic: &str) -> i64 {
     response.i64()
 }
 
-/// Starts a node with log directories that Kafka can use.
-#[test]
-fn kafka_opens_moved_logs() {
-    if Target::selected() == Target::Kafka {
-        return;
-    }
-    let settings = Setup::new()
-        .set("log.dirs", "data,more")
-        .set("node.id", "1");
-    let mut node = Node::start_with(settings.for_kafka_3());
-    node.create_topic("swapped", 1);
-    let sender = Sender::to(&node, &[("enable.idempotence", "true")]);
-    (0..1_000).for_each(|number| send(&sender, "swapped", number));
-    assert_all_delivered(&sender.finish(), 1_000);
-    let (from, _) = places(&node, "swapped");
-    let to = if from == "data" { "more" } else { "data" };
-    assert_eq!(alter(&node, to, "swapped"), 0);
-    wait_until_in(&node, to, "swapped");
-    assert_directory_is_recorded(&node, to);
-    node.stop();
-    node.start_again_as(Target::Kafka);
-    assert_eq!(places(&node, "swapped"), (to.to_owned(), None));
-    assert_in_order(&node, "swapped", 1_000);
-    let second = Sender::to(&node, &[("enable.idempotence", "true")]);
-    // Each broker may copy 1 MiB before a throttle applies, and that must not complete the move.
-    (1_000..8_000).for_each(|number| send(&second, "swapped", number));
-    assert_all_delivered(&second.finish(), 7_000);
-    assert_eq!(alter(&node, &from, "swapped"), 0);
-    wait_until_in(&node, &from, "swapped");
-    throttle(&node, Some(1));
-    assert_eq!(alter(&node, to, "swapped"), 0);
-    assert_eq!(
-        places(&node, "swapped"),
-        (from.clone(), Some(to.to_owned()))
-    );
-    node.stop();
-    node.start_again_as(Target::Chiplog);
-    assert_in_order(&node, "swapped", 8_000);
-    assert_eq!(places(&node, "swapped"), (from, Some(to.to_owned())));
-    throttle(&node, None);
-    wait_until_in(&node, to, "swapped");
-    assert_in_order(&node, "swapped", 8_000);
-}
-
 /// Checks that the last change of the partition in the metadata assigns its replica to a directory.
 fn assert_directory_is_recorded(node: &Node, name: &str) {
     let said = recorded_directories(node, "PARTITION_CHANGE_RECORD");
@@ -237,7 +193,6 @@ fn the_metadata_records_the_directory_of_each_log() -> io::Result<()> {
     node.stop();
     let said = (places_of(&node, 6), 7);
     assert_eq!(recorded(&node), said);
-    // Every check has Kafka read recorded directories in `kafka_opens_moved_logs`.
     if Target::selected() == Target::Chiplog && is_full_check() {
         node.start_again_as(Target::Kafka);
         node.create_topic("later", 1);
@@ -252,4 +207,52 @@ fn the_metadata_records_the_directory_of_each_log() -> io::Result<()> {
         );
     }
     Ok(())
+}
+
+mod long {
+    use super::*;
+
+    /// Starts a node with log directories that Kafka can use.
+    #[test]
+    fn kafka_opens_moved_logs() {
+        if Target::selected() == Target::Kafka {
+            return;
+        }
+        let settings = Setup::new()
+            .set("log.dirs", "data,more")
+            .set("node.id", "1");
+        let mut node = Node::start_with(settings.for_kafka_3());
+        node.create_topic("swapped", 1);
+        let sender = Sender::to(&node, &[("enable.idempotence", "true")]);
+        (0..1_000).for_each(|number| send(&sender, "swapped", number));
+        assert_all_delivered(&sender.finish(), 1_000);
+        let (from, _) = places(&node, "swapped");
+        let to = if from == "data" { "more" } else { "data" };
+        assert_eq!(alter(&node, to, "swapped"), 0);
+        wait_until_in(&node, to, "swapped");
+        assert_directory_is_recorded(&node, to);
+        node.stop();
+        node.start_again_as(Target::Kafka);
+        assert_eq!(places(&node, "swapped"), (to.to_owned(), None));
+        assert_in_order(&node, "swapped", 1_000);
+        let second = Sender::to(&node, &[("enable.idempotence", "true")]);
+        // Each broker may copy 1 MiB before a throttle applies, and that must not complete the move.
+        (1_000..8_000).for_each(|number| send(&second, "swapped", number));
+        assert_all_delivered(&second.finish(), 7_000);
+        assert_eq!(alter(&node, &from, "swapped"), 0);
+        wait_until_in(&node, &from, "swapped");
+        throttle(&node, Some(1));
+        assert_eq!(alter(&node, to, "swapped"), 0);
+        assert_eq!(
+            places(&node, "swapped"),
+            (from.clone(), Some(to.to_owned()))
+        );
+        node.stop();
+        node.start_again_as(Target::Chiplog);
+        assert_in_order(&node, "swapped", 8_000);
+        assert_eq!(places(&node, "swapped"), (from, Some(to.to_owned())));
+        throttle(&node, None);
+        wait_until_in(&node, to, "swapped");
+        assert_in_order(&node, "swapped", 8_000);
+    }
 }

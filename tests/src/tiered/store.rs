@@ -12,6 +12,7 @@ use tempfile::TempDir;
 
 use super::SEGMENT_RECORDS;
 use crate::cluster::POLL;
+use crate::is_full_check;
 use crate::paths::{free_port, target_directory};
 use crate::state::{SOON, reach_in_steps};
 
@@ -56,6 +57,13 @@ impl Store {
             directory: temporary(),
             bucket: Some((name, proxy)),
         }
+    }
+
+    /// A directory, and in a full check also a bucket, for what does not depend on the kind of store.
+    pub fn of_this_check() -> Vec<Store> {
+        let mut stores = vec![Store::directory()];
+        stores.extend(is_full_check().then(Store::s3));
+        stores
     }
 
     /// The proxy through which nodes reach the bucket.

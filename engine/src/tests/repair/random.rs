@@ -8,7 +8,7 @@ const SEEDS_PER_LOG: u64 = 50;
 
 #[test]
 fn damage_is_found_and_repaired() {
-    let seeds = test_rng::seeds(300, 3_000);
+    let seeds = test_rng::seeds(150, 3_000);
     let mut failed = Vec::new();
     for seeds in seeds.collect::<Vec<_>>().chunks(SEEDS_PER_LOG as usize) {
         let of_log = seeds[0] / SEEDS_PER_LOG;

@@ -70,6 +70,7 @@ const EPOLL_ENGINE_SKIPPED: &[&str] = &[
     "--skip=tests::crash::",
     "--skip=tests::damage::",
     "--skip=tests::power_loss::",
+    "--skip=tests::repair::",
 ];
 
 /// The secured tests need the controllers to have the brokers' authorizer and token key, as only combined nodes do.
@@ -203,7 +204,8 @@ fn epoll_run(program: &TestProgram, coverage: Suite) -> Option<Job> {
         (END_TO_END, Suite::Full) => {
             arguments.extend(EPOLL_END_TO_END.iter().chain(EPOLL_END_TO_END_FULL));
         }
-        (TIERED, _) => arguments.push("retention::"),
+        (TIERED, Suite::Standard) => arguments.push("retention::without_copying"),
+        (TIERED, Suite::Full) => arguments.push("retention::"),
         ("engine", Suite::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
         // Compaction makes blocking calls.
         ("engine:compaction_memory", Suite::Standard) => return None,
