@@ -4,7 +4,10 @@ use test_rng::Rng;
 
 use super::*;
 
-const SESSION_MS: i64 = 45_000;
+/// How long a successful heartbeat lets a process consume: less than the session timeout and the rebalance timeout.
+const VALID_MS: i64 = REBALANCE_TIMEOUT_MS as i64 / 2;
+/// Kafka's default of `group.consumer.heartbeat.interval.ms`.
+const HEARTBEAT_INTERVAL_MS: i64 = 5_000;
 
 #[derive(Default)]
 struct Process {
@@ -131,6 +134,9 @@ impl Run {
                 let ms = self.rng.below(600);
                 self.clock_ms += ms;
                 self.harness.pass(ms);
+                if !self.has_faults {
+                    self.run_overdue_processes();
+                }
             }
             _ if !self.has_faults => {}
             900..915 => drop(
@@ -151,6 +157,19 @@ impl Run {
             _ => {}
         }
         self.assert_one_owner();
+    }
+
+    /// Random steps can leave out a process, or the append that it waits for, until it gives up its partitions. Such a pause
+    /// is a fault. Without faults, a process whose heartbeat is due takes a step whenever time passes.
+    fn run_overdue_processes(&mut self) {
+        for at in 0..self.processes.len() {
+            let sent_at = self.processes[at].valid_until - VALID_MS;
+            if self.clock_ms - sent_at >= HEARTBEAT_INTERVAL_MS {
+                self.harness.store();
+                self.act(at);
+                self.assert_one_owner();
+            }
+        }
     }
 
     fn restart(&mut self, at: usize) {
@@ -216,9 +235,7 @@ impl Run {
             other => panic!("{other:?}"),
         };
         match ErrorCode::from_code(error).unwrap() {
-            ErrorCode::None => {
-                process.valid_until = sent_at + SESSION_MS.min(REBALANCE_TIMEOUT_MS.into()) / 2
-            }
+            ErrorCode::None => process.valid_until = sent_at + VALID_MS,
             ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator => {}
             error => {
                 client.owned.clear();
