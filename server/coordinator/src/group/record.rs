@@ -120,6 +120,11 @@ pub fn group_key(group: &str) -> Vec<u8> {
     encoded(GROUP_KEY_VERSION, |to, version| key.encode(to, version))
 }
 
+/// Whether a record is the tombstone of a group's generation.
+pub fn is_group_tombstone(record: &CoordinatorRecord) -> bool {
+    record.value.is_none() && record.key.starts_with(&GROUP_KEY_VERSION.to_be_bytes())
+}
+
 /// The record of a group's generation.
 pub fn group(group: &str, value: &GroupMetadataValue<'_>) -> CoordinatorRecord {
     let version = GROUP_VALUE_VERSION;

@@ -17,7 +17,7 @@ use crate::group::deadlines::GroupTimerDeadline;
 use crate::group::groups::modern;
 use crate::group::logged_events::{GroupRebalanceLogMessage, RebalanceEvent};
 use crate::group::pending_write::PendingGroupWrite;
-use crate::group::record::BATCH_OVERHEAD_BYTES;
+use crate::group::record::{BATCH_OVERHEAD_BYTES, is_group_tombstone};
 use crate::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse, Refusal};
 use crate::group::{Effect, GroupActions, GroupCoordinator};
 use crate::state_machine::{CoordinatorAction, CoordinatorRecord, CoordinatorRequestId};
@@ -129,7 +129,8 @@ impl Writes {
     }
 
     /// Keeps the last record of each key, which bounds the memory while appends fail. A member's earlier assignments become
-    /// one tombstone, since Kafka loads no log in which a partition gets its next owner before it is released.
+    /// one tombstone, since Kafka loads no log in which a partition gets its next owner before it is released. The
+    /// tombstone of the replaced classic group also stays, since Kafka loads no log with this group's records in a classic group.
     pub fn compact(&mut self, assignment_type: i16, cluster: &dyn Cluster) {
         let last: HashMap<_, _> = self
             .records
@@ -139,7 +140,7 @@ impl Writes {
             .collect();
         let (mut released, mut at) = (HashSet::new(), 0..);
         self.records.retain_mut(|record| {
-            if at.next() == Some(last[&record.key]) {
+            if at.next() == Some(last[&record.key]) || is_group_tombstone(record) {
                 return true;
             }
             record.value = None;

@@ -153,6 +153,25 @@ fn a_live_group_is_converted_and_back() {
 }
 
 #[test]
+fn a_failed_upgrade_keeps_its_tombstone_before_a_downgrade() {
+    let (mut harness, mut old, new) = (
+        Harness::new(),
+        Client::new("", "a"),
+        Client::new("new", "a"),
+    );
+    harness.rejoin(&mut old);
+    harness.send(new.request());
+    harness.send(Client { epoch: -1, ..new }.request());
+    assert!(harness.finish(Err(ErrorCode::NotEnoughReplicas)));
+    harness.pass(1000);
+    assert!(harness.finish(Ok(())) && harness.is_classic());
+    assert_kafka_loads::<Consumer>(&harness.log);
+    harness.reload();
+    let classic = harness.groups.groups[GROUP].classic().unwrap();
+    assert!(classic.member(&old.id).is_some());
+}
+
+#[test]
 fn a_cooperative_member_keeps_its_partitions_in_an_interrupted_rebalance() {
     let (mut harness, mut owner, mut new) = (
         Harness::new(),
