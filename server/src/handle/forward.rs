@@ -19,7 +19,6 @@ use logging::rate_limit::LineLimit;
 use logging::text::Quoted;
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::{AnyResponse, ApiKey};
-use protocol::error::ErrorCode;
 use protocol::wire::{DecodeError, WireDecoder, WireEncoder};
 
 use crate::handle::apis;
@@ -130,6 +129,7 @@ pub fn encode_again(
 
 #[cfg(test)]
 mod tests {
+    use protocol::error::ErrorCode;
     use protocol::messages::delete_topics::{DeletableTopicResult, DeleteTopicsResponse};
 
     use super::*;

@@ -202,7 +202,7 @@ async fn queries_by_leader(
     shard: &Shard,
     watched: &PeerHighWatermarksByTopic,
 ) -> HashMap<BrokerId, Vec<PartitionHighWatermarkQuery>> {
-    let (image, mut budget) = (shard.image(), ShardTaskYieldBudget::new());
+    let (image, mut budget) = (shard.image(), ShardTaskYieldBudget::begin());
     let interval = shard.config.http.metrics.lag_refresh_interval;
     let mut queries: HashMap<_, Vec<_>> = HashMap::new();
     for (id, topic) in &watched.topics {

@@ -58,7 +58,9 @@ impl NodeHealthAndMetricsSource {
 
     pub(super) fn traffic_totals(&self) -> Option<status::NodeTrafficTotals> {
         let task_of = |_| {
-            async |_: Rc<Shard>| ShardCountersSnapshot::take(&mut ShardTaskYieldBudget::new()).await
+            async |_: Rc<Shard>| {
+                ShardCountersSnapshot::take(&mut ShardTaskYieldBudget::begin()).await
+            }
         };
         let shards = self.run_on_shards(task_of).ok()?;
         (!shards.is_empty()).then(|| shard_counters::traffic_totals(&shards))
@@ -89,7 +91,7 @@ impl NodeHealthAndMetricsSource {
         let copies = self.run_on_shards(|number| {
             let keys = take(&mut keys[number]);
             async move |shard: Rc<Shard>| {
-                let mut budget = ShardTaskYieldBudget::new();
+                let mut budget = ShardTaskYieldBudget::begin();
                 let state = ShardStateMetricsSnapshot::take(&shard, &keys, &mut budget).await;
                 (state, ShardCountersSnapshot::take(&mut budget).await)
             }

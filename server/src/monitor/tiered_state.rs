@@ -113,7 +113,7 @@ impl NodeHealthAndMetricsSource {
         let by_shard = self.run_on_shards(|number| {
             let keys = take(&mut keys[number]);
             async move |shard: Rc<Shard>| {
-                let (mut budget, mut found) = (ShardTaskYieldBudget::new(), Vec::new());
+                let (mut budget, mut found) = (ShardTaskYieldBudget::begin(), Vec::new());
                 for key in &keys {
                     found.extend(state_of(&shard, key));
                     budget.spend().await;

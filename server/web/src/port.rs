@@ -81,7 +81,7 @@ pub fn open(config: &ServerConfig, monitor: &Arc<dyn NodeStatus>) -> Result<(), 
     let tls = settings
         .tls
         .as_ref()
-        .map(|it| HttpPortTlsStores::load(it, monitor));
+        .map(|it| HttpPortTlsStores::load(it, &**monitor));
     let tls = tls.transpose()?.map(Arc::new);
     let socket = match bind(settings) {
         Ok(socket) => socket,

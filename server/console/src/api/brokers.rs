@@ -37,7 +37,7 @@ struct WebConsoleBrokerRow<'a> {
 
 pub(super) fn cluster(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     call.parameters(&[])?;
-    let monitor = &call.console.monitor;
+    let monitor = &*call.console.monitor;
     let (metadata, sizes) = (call.cluster.metadata()?, call.cluster.all_sizes()?);
     let brokers = rows(call, &metadata);
     let image = monitor.image();
@@ -122,7 +122,7 @@ fn rows<'a>(
     for broker in &metadata.brokers {
         rows.entry(broker.node_id).or_default().alive = Some(broker);
     }
-    let monitor = &call.console.monitor;
+    let monitor = &*call.console.monitor;
     let Some(image) = monitor.image() else {
         return rows;
     };

@@ -97,7 +97,8 @@ mod tests {
         let snapshot = ring::Runtime::new(options).unwrap().block_on(async {
             let (done, copied) = ring::event::oneshot();
             ring::spawn(async move {
-                let snapshot = ShardCountersSnapshot::take(&mut ShardTaskYieldBudget::new()).await;
+                let snapshot =
+                    ShardCountersSnapshot::take(&mut ShardTaskYieldBudget::begin()).await;
                 done.send(snapshot);
             });
             copied.await.expect("the task sends it")

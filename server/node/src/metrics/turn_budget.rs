@@ -15,7 +15,8 @@ pub struct ShardTaskYieldBudget {
 }
 
 impl ShardTaskYieldBudget {
-    pub fn new() -> ShardTaskYieldBudget {
+    /// The first slice begins now.
+    pub fn begin() -> ShardTaskYieldBudget {
         ShardTaskYieldBudget {
             steps: 0,
             slice_began: Instant::now(),
@@ -50,7 +51,7 @@ mod tests {
     fn other_tasks_run_once_a_slice_is_used_up() {
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         runtime.block_on(async {
-            let (has_run, mut budget) = (Rc::new(Cell::new(false)), ShardTaskYieldBudget::new());
+            let (has_run, mut budget) = (Rc::new(Cell::new(false)), ShardTaskYieldBudget::begin());
             let of_task = has_run.clone();
             ring::spawn(async move { of_task.set(true) });
             budget.slice_began -= SLICE_MAX;
