@@ -13,11 +13,11 @@ mod duplicates;
 mod enabled_apis;
 mod error_fields;
 mod error_responses;
+mod for_data_path;
 mod forward;
 mod groups;
 pub(crate) mod records;
 mod security;
-mod server_handlers;
 mod share;
 pub mod topics;
 mod transactions;
@@ -25,4 +25,4 @@ mod transactions;
 #[cfg(test)]
 mod tests;
 
-pub use server_handlers::ServerHandlers;
+pub use for_data_path::ServerHandlers;

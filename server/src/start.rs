@@ -149,9 +149,7 @@ async fn run_node(
     full_disks::start(&shard.node.directories);
     verify_segments::start(&shard.node);
     if shard.node.metadata_mode.has_other_brokers() {
-        ring::spawn(broker::inter_broker::endpoint::prefetch_forever(
-            shard.clone(),
-        ));
+        ring::spawn(broker::outbound::endpoint::prefetch_forever(shard.clone()));
     }
     let serving = async {
         match kraft.clone() {

@@ -24,7 +24,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use broker::inter_broker::broker_connection::BrokerConnectionError;
+use broker::outbound::connection::BrokerConnectionError;
 use broker::partition::Partition;
 use broker::peers::{PeerError, Peers};
 use broker::shard::role_change_hooks::ReplicaRoleChangeListener;

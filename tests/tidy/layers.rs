@@ -275,7 +275,7 @@ const SERVER_PARTS: &[(&str, &[&str])] = &[
             "transport",
             "authorizer",
             "shard_requests",
-            "inter_broker",
+            "outbound",
             "peers",
             "replica_fetcher",
             "transaction",

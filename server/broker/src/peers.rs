@@ -13,10 +13,10 @@ use protocol::api::ApiKey;
 use protocol::ids::BrokerId;
 use protocol::wire::{EncodeError, WireEncoder};
 
-use crate::inter_broker::broker_connection::{
+use crate::outbound::connection::{
     BrokerConnectionError, BrokerConnectionWithApiVersions, UndecodedInterBrokerResponse,
 };
-use crate::inter_broker::endpoint::endpoint_of;
+use crate::outbound::endpoint::endpoint_of;
 use crate::shard::Shard;
 use crate::shard::services::PerShardService;
 

@@ -6,6 +6,11 @@
 /// The beginning of a module's path, and the name that replaces it. The first row that matches counts.
 const NAMES: &[(&str, &str)] = &[
     ("broker::fetch", "server::handle::records::fetch"),
+    (
+        "broker::outbound::connection",
+        "server::inter_broker::broker_connection",
+    ),
+    ("broker::outbound", "server::inter_broker"),
     ("broker::peers", "server::coordination::broker_connections"),
     ("broker::produce", "server::handle::records::produce"),
     (

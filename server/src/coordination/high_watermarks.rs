@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 use std::time::Duration;
 
-use broker::inter_broker::broker_connection::error_of;
+use broker::outbound::connection::error_of;
 use broker::peers::Peers;
 use broker::shard::Shard;
 use broker::shard_requests::fetch_records::FetchIsolation;

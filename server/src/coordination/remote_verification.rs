@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::rc::Rc;
 
-use broker::inter_broker::broker_connection::error_of;
+use broker::outbound::connection::error_of;
 use broker::peers::{PeerError, Peers};
 use broker::shard::Shard;
 use broker::transaction::{ProduceTransaction, Verification};

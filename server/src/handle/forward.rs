@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use broker::handlers::{ErrorResponseFn, RequestOrdering};
-use broker::inter_broker::broker_connection::BrokerConnectionError;
+use broker::outbound::connection::BrokerConnectionError;
 use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use broker::shard::Shard;
 use bytes::Bytes;

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use broker::inter_broker::broker_connection::BrokerConnection;
+use broker::outbound::connection::BrokerConnection;
 use broker::shard::Shard;
 use controller::image::TopicImage;
 use node::metrics::turn_budget::ShardTaskYieldBudget;

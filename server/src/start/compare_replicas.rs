@@ -19,7 +19,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::inter_broker::endpoint::endpoint_of;
+use broker::outbound::endpoint::endpoint_of;
 use broker::shard::Shard;
 use broker::shard::messaging::{ShardRequest, ShardResponseSender};
 use broker::shard_requests::offset_lookup::epoch_of_last_record;

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use broker::inter_broker::backoff::RetryBackoff;
+use broker::outbound::backoff::RetryBackoff;
 use broker::partition::truncate_log::TruncationTarget;
 use broker::partition::{Partition, restoration};
 use broker::shard::Shard;

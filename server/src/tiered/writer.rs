@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use broker::inter_broker::broker_connection::error_of;
+use broker::outbound::connection::error_of;
 use broker::partition::Acks;
 use broker::shard::Shard;
 use broker::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};

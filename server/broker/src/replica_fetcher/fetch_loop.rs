@@ -18,11 +18,9 @@ use ring::event::{FirstFinishedFutureOutput, LocalNotify, first_of};
 use super::fetch_rate::ReplicaFetchRateMeter;
 use super::fetch_state::{FollowedPartition, PartitionFetchState};
 use super::topic_id_mapping::TopicNames;
-use crate::inter_broker::backoff::RetryBackoff;
-use crate::inter_broker::broker_connection::{
-    BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT,
-};
-use crate::inter_broker::endpoint::endpoint_of;
+use crate::outbound::backoff::RetryBackoff;
+use crate::outbound::connection::{BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT};
+use crate::outbound::endpoint::endpoint_of;
 use crate::partition::Partition;
 use crate::shard::Shard;
 

@@ -16,7 +16,7 @@ use replication::fetch_session::SessionFields;
 
 use super::fetch_loop::{ReplicaFetchError, ReplicaFetcher};
 use super::fetch_state::PartitionFetchState;
-use crate::inter_broker::broker_connection::{BrokerConnection, error_of};
+use crate::outbound::connection::{BrokerConnection, error_of};
 use crate::shard::Shard;
 
 /// The first version with the ids of topics in place of their names.

@@ -14,7 +14,7 @@ use replication::{AfterFetch, EpochEnd, LeaderFetchResult};
 
 use super::fetch_loop::ReplicaFetcher;
 use super::fetch_state::{FollowedPartition, PartitionFetchState};
-use crate::inter_broker::broker_connection::{UndecodedInterBrokerResponse, error_of};
+use crate::outbound::connection::{UndecodedInterBrokerResponse, error_of};
 use crate::partition::append_as_follower::FetchedRecords;
 use crate::partition::truncate_log::TruncationTarget;
 use crate::shard::Shard;

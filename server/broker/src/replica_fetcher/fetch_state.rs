@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use protocol::ids::Offset;
 use replication::FollowerFetchPosition;
 
-use crate::inter_broker::backoff::RetryBackoff;
+use crate::outbound::backoff::RetryBackoff;
 use crate::partition::Partition;
 
 /// A partition that this node follows, with its state in the fetcher.

@@ -15,7 +15,7 @@ use replication::LeaderFetchResult;
 
 use super::fetch_loop::{ReplicaFetchError, ReplicaFetcher};
 use super::fetch_state::FollowedPartition;
-use crate::inter_broker::broker_connection::{
+use crate::outbound::connection::{
     BrokerConnection, BrokerConnectionError, PendingInterBrokerResponse,
     UndecodedInterBrokerResponse, error_of,
 };

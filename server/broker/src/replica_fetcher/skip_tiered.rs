@@ -27,7 +27,7 @@ use tiering::Segment;
 use super::fetch_loop::ReplicaFetcher;
 use super::fetch_state::{FollowedPartition, PartitionFetchState};
 use super::leader_log_range::{OffsetQuery, OffsetsByPartition, offsets, send_request};
-use crate::inter_broker::broker_connection::{BrokerConnection, BrokerConnectionError};
+use crate::outbound::connection::{BrokerConnection, BrokerConnectionError};
 use crate::shard::Shard;
 
 /// The version of OffsetForLeaderEpoch since Kafka 2.8.

@@ -78,7 +78,7 @@ impl Shard {
         }
         respond(ErrorCode::KafkaStorageError);
         partition.decline_leadership(taking).await;
-        // No KRaft controller assigns a role again: `inter_broker/controller_client/offline_replicas` takes it.
+        // No KRaft controller assigns a role again: `cluster/inter_broker/controller_client/offline_replicas` takes it.
         if !partition.is_offline() && !self.node.metadata_mode.roles_come_from_image() {
             self.node.offline.remove(&partition.key);
         }

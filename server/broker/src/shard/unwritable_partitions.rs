@@ -51,7 +51,7 @@ pub fn give_up(shard: &Rc<Shard>, partition: &Rc<Partition>) {
 /// Ends the offline state of the partitions for which the controller has noticed it: they can follow.
 /// Those of a deleted topic can then be deleted. A write that hangs has to end first.
 ///
-/// A KRaft broker does that in `inter_broker/controller_client/offline_replicas`.
+/// A KRaft broker does that in `cluster/inter_broker/controller_client/offline_replicas`.
 pub fn follow_next_leaders(shard: &Rc<Shard>) {
     if shard.node.kraft_broker().is_some() {
         return;

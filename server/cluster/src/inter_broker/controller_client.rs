@@ -11,11 +11,11 @@ pub(crate) mod offline_replicas;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::inter_broker::broker_connection::{
+use broker::outbound::connection::{
     BrokerConnectionError, BrokerConnectionWithApiVersions, CONNECT_TIMEOUT,
     UndecodedInterBrokerResponse,
 };
-use broker::inter_broker::endpoint::endpoint_of;
+use broker::outbound::endpoint::endpoint_of;
 use broker::shard::Shard;
 use controller::image::AdvertisedEndpoint;
 use node::state::kraft_status::KraftBrokerStatus;

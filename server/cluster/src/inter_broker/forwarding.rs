@@ -13,8 +13,8 @@ pub mod envelope;
 use std::cell::Cell;
 use std::time::Duration;
 
-use broker::inter_broker::backoff::RetryBackoff;
-use broker::inter_broker::broker_connection::{
+use broker::outbound::backoff::RetryBackoff;
+use broker::outbound::connection::{
     BrokerConnectionError, CONNECT_TIMEOUT, UndecodedInterBrokerResponse, error_of,
 };
 use broker::shard::Shard;

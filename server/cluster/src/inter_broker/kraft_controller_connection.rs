@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use broker::inter_broker::broker_connection::{
+use broker::outbound::connection::{
     BrokerConnectionError, BrokerConnectionWithApiVersions, UndecodedInterBrokerResponse,
 };
 use node::state::kraft_status::{KraftActiveController, KraftBrokerStatus};

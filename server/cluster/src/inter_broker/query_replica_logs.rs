@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use broker::inter_broker::broker_connection::{BrokerConnection, BrokerConnectionError, error_of};
+use broker::outbound::connection::{BrokerConnection, BrokerConnectionError, error_of};
 use broker::shard::Shard;
 use controller::image::{AdvertisedEndpoint, MetadataImage};
 use controller::tiered::is_tiered;

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use broker::inter_broker::broker_connection::{CONNECT_TIMEOUT, error_of};
+use broker::outbound::connection::{CONNECT_TIMEOUT, error_of};
 use broker::shard::Shard;
 use logging::rate_limit::LineLimit;
 use node::state::kraft_status::KraftBrokerStatus;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::inter_broker::broker_connection::{CONNECT_TIMEOUT, error_of};
+use broker::outbound::connection::{CONNECT_TIMEOUT, error_of};
 use broker::shard::{METADATA_SHARD, Shard};
 use config::kraft_controller::KraftControllerSettings;
 use controller::image::{AdvertisedEndpoint, METADATA_VERSION};

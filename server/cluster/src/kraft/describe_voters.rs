@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::inter_broker::broker_connection::error_of;
+use broker::outbound::connection::error_of;
 use node::state::kraft_controller_status::KraftControllerStatus;
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::ApiKey;

@@ -7,8 +7,8 @@
 
 use std::time::{Duration, Instant};
 
-use broker::inter_broker::backoff::RetryBackoff;
-use broker::inter_broker::broker_connection::error_of;
+use broker::outbound::backoff::RetryBackoff;
+use broker::outbound::connection::error_of;
 use node::state::kraft_status::{KraftActiveController, KraftBrokerStatus};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;

@@ -8,8 +8,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::inter_broker::broker_connection::{BrokerConnection, BrokerConnectionError, connect};
-use broker::inter_broker::endpoint::endpoint_of;
+use broker::outbound::connection::{BrokerConnection, BrokerConnectionError, connect};
+use broker::outbound::endpoint::endpoint_of;
 use broker::shard::Shard;
 use controller::image::AdvertisedEndpoint;
 use node::state::kraft_status::KraftBrokerStatus;

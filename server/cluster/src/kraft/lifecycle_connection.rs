@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use broker::inter_broker::backoff::RetryBackoff;
-use broker::inter_broker::broker_connection::UndecodedInterBrokerResponse;
+use broker::outbound::backoff::RetryBackoff;
+use broker::outbound::connection::UndecodedInterBrokerResponse;
 use config::KraftBrokerSettings;
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::ApiKey;

@@ -37,7 +37,7 @@ use ring::{DiskCallKind, MountedFileSystem};
 
 use self::errors::{KraftMetadataLogCopyError, KraftObserverError, remedy_for_other_history};
 pub use self::last_served::ServedBrokerRegistration;
-use broker::inter_broker::broker_connection::UndecodedInterBrokerResponse;
+use broker::outbound::connection::UndecodedInterBrokerResponse;
 use config::MetadataLogSettings;
 use config::kraft::{KraftBrokerSettings, KraftControllerAddress};
 use logging::rate_limit::LineLimit;

@@ -3,8 +3,8 @@
 
 use std::time::{Duration, Instant};
 
-use broker::inter_broker::backoff::RetryBackoff;
-use broker::inter_broker::broker_connection::{BrokerConnectionError, error_of};
+use broker::outbound::backoff::RetryBackoff;
+use broker::outbound::connection::{BrokerConnectionError, error_of};
 use config::kraft::KraftControllerAddress;
 use controller::features;
 use controller::image::{AdvertisedEndpoint, KRAFT_VERSION, METADATA_VERSION};

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::time::Duration;
 
-use broker::inter_broker::broker_connection::{BrokerConnectionWithApiVersions, CONNECT_TIMEOUT};
+use broker::outbound::connection::{BrokerConnectionWithApiVersions, CONNECT_TIMEOUT};
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::shard::Shard;
 use cluster::kraft::voter::KraftVoterHandle;

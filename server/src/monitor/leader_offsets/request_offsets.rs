@@ -9,10 +9,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use broker::inter_broker::broker_connection::{
+use broker::outbound::connection::{
     BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT, error_of,
 };
-use broker::inter_broker::endpoint::endpoint_of;
+use broker::outbound::endpoint::endpoint_of;
 use broker::shard::Shard;
 use logging::rate_limit::LineLimit;
 use protocol::api::ApiKey;

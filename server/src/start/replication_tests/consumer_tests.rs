@@ -1,9 +1,7 @@
 //! Consumers that read from a follower in their rack (KIP-392), with the requests that they send.
 
-use broker::inter_broker::broker_connection::{
-    BrokerConnection as Link, PendingInterBrokerResponse,
-};
-use broker::inter_broker::endpoint::endpoint_of;
+use broker::outbound::connection::{BrokerConnection as Link, PendingInterBrokerResponse};
+use broker::outbound::endpoint::endpoint_of;
 use broker::shard_requests::fetch_wakeups::FetchWakeups;
 use protocol::batch::BatchIter;
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};

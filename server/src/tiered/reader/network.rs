@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Instant;
 
-use broker::inter_broker::broker_connection::error_of;
+use broker::outbound::connection::error_of;
 use broker::shard::Shard;
 use node::TopicIdPartition;
 use node::state::remote_logs::Cursor;

@@ -8,8 +8,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::inter_broker::backoff::RetryBackoff;
-use broker::inter_broker::broker_connection::{BrokerConnection, BrokerConnectionError, error_of};
+use broker::outbound::backoff::RetryBackoff;
+use broker::outbound::connection::{BrokerConnection, BrokerConnectionError, error_of};
 use config::ServerConfig;
 use controller::zk_control::{
     BrokerControlRequests, ControllerEvent, LiveBroker, ReplicaLogEndOffsetsRequest,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use broker::inter_broker::broker_connection::error_of;
+use broker::outbound::connection::error_of;
 use config::ServerConfig;
 use controller::zk_control::{
     BrokerControlRequests, ControlRequestPartitionState, LeaderAndIsrEntry, LiveBroker,

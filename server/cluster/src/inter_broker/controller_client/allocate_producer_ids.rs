@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
-use broker::inter_broker::broker_connection::error_of;
+use broker::outbound::connection::error_of;
 use broker::shard::Shard;
 use broker::shard::messaging::{ShardRequest, ShardResponseSender};
 use broker::shard::services::OptionalService;

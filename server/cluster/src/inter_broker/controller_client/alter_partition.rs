@@ -12,8 +12,8 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use broker::inter_broker::backoff::RetryBackoff;
-use broker::inter_broker::broker_connection::error_of;
+use broker::outbound::backoff::RetryBackoff;
+use broker::outbound::connection::error_of;
 use broker::shard::services::OptionalService;
 use broker::shard::{Shard, ShardId};
 use config::request_versions::ALTER_PARTITION_MAX;

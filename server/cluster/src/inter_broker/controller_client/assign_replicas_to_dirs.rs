@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use broker::inter_broker::backoff::RetryBackoff;
-use broker::inter_broker::broker_connection::error_of;
+use broker::outbound::backoff::RetryBackoff;
+use broker::outbound::connection::error_of;
 use broker::shard::Shard;
 use config::request_versions::ASSIGN_REPLICAS_TO_DIRS;
 use controller::replica_directories::AssignedDirectory;

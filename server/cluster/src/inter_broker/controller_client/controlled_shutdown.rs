@@ -1,7 +1,7 @@
 //! Before this node stops, the controller moves the leadership of its partitions to other brokers
 //! (ControlledShutdown). The node serves requests meanwhile.
 
-use broker::inter_broker::broker_connection::{BrokerConnection, CONNECT_TIMEOUT, error_of};
+use broker::outbound::connection::{BrokerConnection, CONNECT_TIMEOUT, error_of};
 use broker::shard::Shard;
 use config::request_versions::CONTROLLED_SHUTDOWN;
 use protocol::api::ApiKey;

@@ -11,9 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::inter_broker::broker_connection::{
-    BrokerConnectionError, UndecodedInterBrokerResponse, error_of,
-};
+use broker::outbound::connection::{BrokerConnectionError, UndecodedInterBrokerResponse, error_of};
 use broker::request::ApiRequest;
 use broker::shard::Shard;
 use broker::shard::services::PerShardService;

@@ -4,9 +4,7 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use broker::inter_broker::broker_connection::{
-    BrokerConnectionError, UndecodedInterBrokerResponse, error_of,
-};
+use broker::outbound::connection::{BrokerConnectionError, UndecodedInterBrokerResponse, error_of};
 use broker::shard::Shard;
 use bytes::Bytes;
 use node::state::kraft_status::KraftBrokerStatus;

@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use broker::inter_broker::broker_connection::UndecodedInterBrokerResponse;
+use broker::outbound::connection::UndecodedInterBrokerResponse;
 use broker::shard::Shard;
 use broker::shard::services::OptionalService;
 use controller::MetadataImage;

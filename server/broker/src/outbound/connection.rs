@@ -33,7 +33,7 @@ use config::listeners::SecurityProtocol;
 use logging::repeated;
 use node::state::listener_security::{ListenerSecurity, ListenerSecurityRegistry};
 
-use crate::inter_broker::broker_connection::login::InterBrokerReauthenticationState;
+use crate::outbound::connection::login::InterBrokerReauthenticationState;
 use crate::request::SIZE_PREFIX_BYTES;
 use crate::request::frame::FrameReader;
 use crate::transport::{PlaintextOrTlsSocket, TransportError};

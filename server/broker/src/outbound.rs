@@ -1,5 +1,5 @@
 //! Connections from this node to other brokers of its cluster.
 
 pub mod backoff;
-pub mod broker_connection;
+pub mod connection;
 pub mod endpoint;
