@@ -1,4 +1,5 @@
-//! The request handlers, one in each file, and the table that assigns them to APIs.
+//! The request handlers, one in each file, and the table that assigns them to APIs. The crate `broker` has the
+//! handlers of Produce and Fetch.
 
 // A handler that ignores its `RequestAuthorizer` must not compile.
 #![deny(unused_variables)]

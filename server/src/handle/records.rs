@@ -1,4 +1,4 @@
-//! APIs for writing, reading and finding records.
+//! APIs for finding and deleting records, and for describing their producers. The crate `broker` has Produce and Fetch.
 
 pub(crate) mod delete_records;
 pub(crate) mod describe_producers;

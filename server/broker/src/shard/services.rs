@@ -1,10 +1,10 @@
 //! Holds the services that other modules of the server keep on each shard: one value of each type. This way
-//! the shard does not depend on them. `start/shard_service_list` has the list.
+//! the shard does not depend on them. `server/start/shard_service_list` has the list.
 
 use std::any::{Any, type_name};
 use std::rc::Rc;
 
-/// A type of which every shard has a value in every mode. `start/shard_service_list` must list it.
+/// A type of which every shard has a value in every mode. `server/start/shard_service_list` must list it.
 pub trait PerShardService: 'static {}
 
 /// A type that only some shards have. Their service is an `Option` of it.
@@ -24,7 +24,7 @@ impl PerShardServiceRegistry {
         self
     }
 
-    /// Returns the service of a type. Panics if a test has built its shard without it.
+    /// Returns the service of a type. Panics if the shard was built without it.
     pub fn get<T: PerShardService>(&self) -> &T {
         let found = self.0.iter().find_map(|service| service.downcast_ref());
         found.unwrap_or_else(|| panic!("{} is missing on this shard", type_name::<T>()))
