@@ -246,6 +246,10 @@ mod tests {
         for folder in [
             "server/config",
             "server/zookeeper",
+            "server/node",
+            "server/broker",
+            "server/cluster",
+            "server/zk_mode",
             "server",
             "controller",
             "protocol/security",
