@@ -1,7 +1,7 @@
 //! The servers and clients that only `bench-compare` runs: the bare loops that show the limits of the machine, and
 //! the loads that the load generator does not have.
 
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 pub mod floor;
 pub mod large_group;

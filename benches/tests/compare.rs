@@ -136,6 +136,10 @@ fn what_cannot_be_measured_is_refused_before_a_server_starts() {
             "headline has its own scenarios",
         ),
         (
+            "small-batches --scenario small",
+            "franz-go does not send small",
+        ),
+        (
             "document --scenario tls",
             "no table of the document has tls",
         ),
@@ -381,6 +385,8 @@ mod long {
             "steady",
             "steady-mixed",
             "keyed",
+            "keyed-1000",
+            "keyed-tls",
             "keyed-lz4",
             "keyed-zstd",
             "cold-read",
@@ -392,7 +398,7 @@ mod long {
         ];
         let dir = ComparisonDirectory::new();
         let (_, json) = dir.succeed(&format!(
-            "run --side chiplog --steady-seconds 2 --steady-rate 4000 --plots plots --scenario {}",
+            "run --side chiplog,floor --steady-seconds 2 --steady-rate 4000 --plots plots --scenario {}",
             scenarios.join(" --scenario ")
         ));
         for scenario in scenarios {
@@ -405,8 +411,34 @@ mod long {
                 median(&json, scenario, metric, "chiplog") > 0.01,
                 "{scenario}"
             );
+            let has_floor = !["mixed", "tls", "replicated"]
+                .iter()
+                .any(|it| scenario.ends_with(it));
+            let floor = line(&json, scenario, metric)["floor"]["median"].as_f64();
+            assert_eq!(floor.is_some_and(|it| it > 0.01), has_floor, "{scenario}");
         }
         assert!(dir.read("plots/sustained.svg").contains("chiplog"));
+    }
+
+    #[test]
+    fn the_table_of_small_batches_splits_the_cpu_time() {
+        let dir = ComparisonDirectory::new();
+        let [begin, end] =
+            ["begin", "end"].map(|it| format!("<!-- bench-compare small batches: {it} -->\n"));
+        dir.write("page.md", &format!("{begin}{end}tail\n"));
+        let (_, json) =
+            dir.succeed("small-batches --side chiplog,floor --scenario keyed --markdown page.md");
+        let page = dir.read("page.md");
+        assert!(
+            page.contains("chiplog ÷ bare") && page.ends_with(&format!("|\n{end}tail\n")),
+            "{page}"
+        );
+        assert_eq!(page.matches("| keyed |").count(), 3, "{page}");
+        for side in ["chiplog", "floor"] {
+            let of = |metric| median(&json, "keyed", metric, side);
+            let parts = of("of that in user mode") + of("of that in the kernel");
+            assert!(parts > 0.0 && (parts - of("broker CPU-us/record")).abs() < 1e-6);
+        }
     }
 
     #[test]

@@ -3,11 +3,14 @@
 
 mod fake_broker;
 
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
 use std::thread;
 
-use benches::floor::{receive, sendfile};
+use benches::floor::segments::MinimalBenchServerRetention;
+use benches::floor::{broker, receive, sendfile};
 use fake_broker::{FakeBroker, Fault};
+use generator::admin_client::{BenchAdminClient, BenchOffsetSpec};
 use generator::batch_template::{BenchBatchTemplateOptions, BenchRecordBatchTemplate};
 use generator::{BenchError, consume, produce};
 use protocol::batch::Compression;
@@ -230,5 +233,67 @@ fn the_sendfile_loop_sends_the_prepared_files() {
             (report.records, report.batches),
             (records, PARTITIONS as u64 * 50)
         );
+    }
+}
+
+/// Starts a bare broker, and sends it `records` of 100 bytes.
+fn filled_bare_broker(dir: &Path, options: broker::Options, records: u64) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
+    let (address, path) = (listener.local_addr().expect("address"), dir.to_owned());
+    thread::spawn(move || broker::serve(listener, &path, options).expect("bare broker"));
+    let report = produce::run(produce::ProduceBenchOptions {
+        bootstrap_server: address.to_string(),
+        connections: 3,
+        records: Some(records),
+        batch_bytes: 4096,
+        record_size: 100,
+        verify_offsets: true,
+        ..produce::ProduceBenchOptions::default()
+    });
+    assert_eq!(report.expect("produce").records, records);
+    address
+}
+
+#[test]
+fn the_bare_broker_serves_every_record_that_retention_has_kept() {
+    let segments = |retention_bytes| MinimalBenchServerRetention {
+        segment_bytes: 20_000,
+        retention_bytes,
+    };
+    // All in memory; most in one file; most in several segments; the oldest deleted.
+    for (memory_bytes, retention) in [
+        (1 << 20, None),
+        (30_000, None),
+        (30_000, Some(segments(u64::MAX))),
+        (30_000, Some(segments(40_000))),
+    ] {
+        let dir = tempfile::tempdir().expect("directory");
+        let options = broker::Options {
+            partitions: PARTITIONS,
+            memory_bytes,
+            retention,
+        };
+        let address = filled_bare_broker(dir.path(), options, 5_000);
+        let mut admin = BenchAdminClient::connect_to(address).expect("connection");
+        let topic = admin.topic("any").expect("topic");
+        let starts = BenchAdminClient::offsets(&topic, BenchOffsetSpec::Earliest);
+        let deleted = starts.expect("offsets").iter().sum::<i64>() as u64;
+        assert_eq!(
+            deleted > 0,
+            retention.is_some_and(|it| it.retention_bytes < u64::MAX)
+        );
+        for partition_max_bytes in [1_000, 10_000, 1_000_000] {
+            let report = consume::run(consume::ConsumeBenchOptions {
+                bootstrap_server: address.to_string(),
+                check_crc: true,
+                partition_max_bytes,
+                ..consume::ConsumeBenchOptions::default()
+            });
+            assert_eq!(
+                report.expect("consume").records,
+                5_000 - deleted,
+                "{options:?}"
+            );
+        }
     }
 }

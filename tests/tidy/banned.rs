@@ -211,6 +211,8 @@ const UNSAFE: &[&str] = &[
     // The comparison of `ring` with tokio-uring makes system calls directly.
     "benches/runtime/src/cpu_time.rs",
     "benches/runtime/src/serve_tokio_uring.rs",
+    // The bare broker is compared with `ring`, so it submits its writes itself.
+    "benches/src/floor/broker/write_ring.rs",
     // The ZooKeeper client marks connections that do not check names, which concerns no memory.
     "server/zookeeper/src/security/tls.rs",
 ];

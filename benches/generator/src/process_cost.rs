@@ -19,6 +19,8 @@ const TICKS_PER_SECOND: f64 = 100.0;
 pub struct ProcessResourceUsage {
     /// The user and system time since the start of the process, in seconds.
     pub cpu_seconds: f64,
+    /// The part of `cpu_seconds` in user mode. Most kernels estimate it from samples at their timer ticks.
+    pub user_seconds: f64,
     /// The maximum resident memory in KiB.
     pub rss_peak_kib: u64,
     /// The current resident memory in KiB.
@@ -39,6 +41,7 @@ impl ProcessResourceUsage {
         for pid in pids {
             let cost = Self::of(*pid)?;
             sum.cpu_seconds += cost.cpu_seconds;
+            sum.user_seconds += cost.user_seconds;
             sum.rss_peak_kib += cost.rss_peak_kib;
             sum.rss_kib += cost.rss_kib;
             sum.threads += cost.threads;
@@ -54,10 +57,11 @@ impl ProcessResourceUsage {
     fn at(dir: &str) -> io::Result<Self> {
         let stat = fs::read_to_string(format!("{dir}/stat"))?;
         let status = fs::read_to_string(format!("{dir}/status"))?;
-        let ticks = cpu_ticks(&stat).ok_or_else(|| malformed(dir, "stat"))?;
+        let (user, system) = cpu_ticks(&stat).ok_or_else(|| malformed(dir, "stat"))?;
         let field = |name| status_number(&status, name).ok_or_else(|| malformed(dir, "status"));
         Ok(Self {
-            cpu_seconds: ticks as f64 / TICKS_PER_SECOND,
+            cpu_seconds: (user + system) as f64 / TICKS_PER_SECOND,
+            user_seconds: user as f64 / TICKS_PER_SECOND,
             rss_peak_kib: field("VmHWM:")?,
             rss_kib: field("VmRSS:")?,
             threads: field("Threads:")?,
@@ -118,15 +122,15 @@ impl fmt::Display for BenchCpuAndMemoryCost {
     }
 }
 
-/// The sum of utime and stime. The name before them may contain spaces and brackets, so fields are
+/// Returns utime and stime. The name before them may contain spaces and brackets, so fields are
 /// counted from the last closing bracket: the state is the first, utime the 12th and stime the
 /// 13th.
-fn cpu_ticks(stat: &str) -> Option<u64> {
+fn cpu_ticks(stat: &str) -> Option<(u64, u64)> {
     let after_name = &stat[stat.rfind(')')? + 1..];
     let mut fields = after_name.split_ascii_whitespace().skip(11);
     let user: u64 = fields.next()?.parse().ok()?;
     let system: u64 = fields.next()?.parse().ok()?;
-    Some(user + system)
+    Some((user, system))
 }
 
 fn status_number(status: &str, name: &str) -> Option<u64> {
@@ -146,7 +150,7 @@ mod tests {
     #[test]
     fn names_may_contain_spaces_and_brackets() {
         let stat = "12 (a b) c) S 1 2 3 4 5 6 7 8 9 10 300 45 6 7 20 0 1 0";
-        assert_eq!(cpu_ticks(stat), Some(345));
+        assert_eq!(cpu_ticks(stat), Some((300, 45)));
     }
 
     #[test]

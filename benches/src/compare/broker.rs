@@ -206,18 +206,10 @@ impl BenchBroker {
 
     /// Writes a topic's files to the disk, and drops them from the page cache.
     pub fn evict(&self, topic: &str) -> Result<()> {
-        let evict = || -> std::io::Result<()> {
-            let partitions = (0..).map(|index| data_of(&self.dir).join(format!("{topic}-{index}")));
-            for partition in partitions.take_while(|it| it.exists()) {
-                for entry in fs::read_dir(partition)? {
-                    let file = fs::File::open(entry?.path())?;
-                    file.sync_data()?;
-                    rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
-                }
-            }
-            Ok(())
-        };
-        evict().context(format!("evicting {topic} from the page cache"))
+        let partitions = (0..).map(|index| data_of(&self.dir).join(format!("{topic}-{index}")));
+        let mut existing = partitions.take_while(|it| it.exists());
+        let evicted = existing.try_for_each(|it| evict_directory(&it));
+        evicted.context(format!("evicting {topic} from the page cache"))
     }
 
     /// Stops the broker and deletes its data.
@@ -269,6 +261,16 @@ pub fn free_address() -> Result<SocketAddr> {
     // The side that closes first keeps the state.
     drop(probe.accept().context(doing)?);
     Ok(address)
+}
+
+/// Writes the files of a directory to the disk, and drops them from the page cache.
+pub fn evict_directory(dir: &Path) -> std::io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let file = fs::File::open(entry?.path())?;
+        file.sync_data()?;
+        rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+    }
+    Ok(())
 }
 
 /// The log directory of a broker with its files in `dir`.

@@ -1,4 +1,4 @@
-//! The commands `run`, `headline` and `document`: what each measures by default, and what it writes.
+//! The commands `run`, `headline`, `small-batches` and `document`: what each measures by default, and what it writes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,11 +13,12 @@ use crate::options::BrokerComparisonBenchParticipant::{Chiplog, Floor, Kafka4};
 use crate::options::{BrokerComparisonBenchOptions, ComparedLoadClientKind};
 use crate::plots::{self, HEADLINE_ROWS};
 use crate::scenario::BenchScenario::{
-    self, Consume, FailOver, OpenLoop, ProduceMax, ReplicatedMax, ReplicatedPaced, Small,
-    SmallPaced, Startup,
+    self, Consume, FailOver, OneInFlight, OpenLoop, ProduceMax, ReplicatedMax, ReplicatedPaced,
+    Small, SmallPaced, Startup,
 };
 use crate::scenario_runner::{self, BrokerComparisonResults};
 use crate::summary::{AllBenchRunMetrics, BenchSummaryTableRow};
+use crate::workloads::CPU_PER_RECORD;
 
 const DOCUMENT_DEFAULT: &str = "docs/benchmarks.md";
 /// The default of `--warmup-max` for figures that are published.
@@ -60,6 +61,13 @@ const SECTIONS: [BenchmarkDocumentSection; 5] = [
     },
 ];
 
+/// It has other values of runs that the first of `SECTIONS` includes.
+const SMALL_BATCHES: BenchmarkDocumentSection = BenchmarkDocumentSection {
+    marker: "bench-compare small batches",
+    heading: "Small batches",
+    scenarios: BenchScenario::OF_SMALL_BATCHES,
+};
+
 /// Parts of the names of the values that the document leaves out. The runs are too short for the far tail.
 const NOT_IN_DOCUMENT: [&str; 7] = [
     "CPU time until then",
@@ -79,6 +87,13 @@ fn is_in_document(line: &BenchSummaryTableRow) -> bool {
         (ReplicatedPaced, "records/s"),
         (ReplicatedPaced, "broker CPU-s/GB"),
     ];
+    let mut of_production = BenchScenario::OF_PRODUCTION
+        .iter()
+        .chain(BenchScenario::OF_REPLICATED_PRODUCTION);
+    if CPU_PER_RECORD.contains(&line.metric) && of_production.any(|it| it.name() == line.scenario) {
+        // The others have their CPU time per GB.
+        return line.is(OneInFlight, CPU_PER_RECORD[0]);
+    }
     let is_long = BenchScenario::STEADY
         .map(BenchScenario::name)
         .contains(&line.scenario);
@@ -133,6 +148,36 @@ pub fn headline(mut options: BrokerComparisonBenchOptions) -> Result<()> {
     write_outputs(&options, &results, &table)
 }
 
+/// Measures the CPU time for a record of franz-go's loads, in user mode and in the kernel.
+pub fn small_batches(mut options: BrokerComparisonBenchOptions) -> Result<()> {
+    if options.scenarios.is_empty() {
+        options.scenarios = SMALL_BATCHES.scenarios.to_vec();
+    }
+    if let Some(other) = options.scenarios.iter().find(|it| !it.is_of_production()) {
+        let said = format!(
+            "franz-go does not send {}: use the command run",
+            other.name()
+        );
+        return Err(BenchError::Unusable(said));
+    }
+    if options.plots.is_some() {
+        let said = "small-batches has no plots: leave out --plots";
+        return Err(BenchError::Unusable(said.to_owned()));
+    }
+    if options.sides.is_empty() {
+        options.sides = vec![Chiplog, Kafka4, Floor];
+    }
+    options
+        .warmup_max
+        .get_or_insert(PUBLISHED_WARMUP_SECONDS_MAX);
+    if let Some(path) = &options.markdown {
+        fs::read_to_string(path).context(format!("reading {}", path.display()))?;
+    }
+    let results = scenario_runner::measure(&options)?;
+    write_small_batches(&options.scenarios, &options, &results)?;
+    write_json(&options, &results)
+}
+
 /// Measures the tables of the document, and writes each with its plots as soon as it is complete.
 pub fn document(mut options: BrokerComparisonBenchOptions) -> Result<()> {
     let path = options
@@ -175,6 +220,7 @@ pub fn document(mut options: BrokerComparisonBenchOptions) -> Result<()> {
         }
         let results = scenario_runner::measure(&selected)?;
         write_section(&path, section, &selected, &results)?;
+        write_small_batches(SMALL_BATCHES.scenarios, &selected, &results)?;
         let so_far = match all.take() {
             Some(earlier) => earlier.followed_by(results),
             None => results,
@@ -200,6 +246,29 @@ fn write_section(
         text += &format!("\n![{}]({folder}/{})\n", plot.title, plot.file_name);
     }
     markdown::write_section(path, section.marker, section.heading, &text)
+}
+
+/// Prints the CPU time for a record of those `scenarios` that were measured, and writes it to the file of `--markdown`.
+fn write_small_batches(
+    scenarios: &[BenchScenario],
+    options: &BrokerComparisonBenchOptions,
+    results: &BrokerComparisonResults,
+) -> Result<()> {
+    let mut lines = results.lines();
+    lines.retain(|line| {
+        CPU_PER_RECORD.contains(&line.metric)
+            && scenarios.iter().any(|it| it.name() == line.scenario)
+    });
+    if lines.is_empty() {
+        return Ok(());
+    }
+    let table = BenchComparisonTable::new(&lines, options).without_empty_columns();
+    println!("{}", table.text());
+    let Some(path) = &options.markdown else {
+        return Ok(());
+    };
+    let text = markdown::preface(&results.machine, &command(), options) + &table.markdown();
+    markdown::write_section(path, SMALL_BATCHES.marker, SMALL_BATCHES.heading, &text)
 }
 
 fn write_outputs(

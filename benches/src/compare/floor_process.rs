@@ -5,16 +5,22 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use benches::floor::broker as bare_broker;
 use benches::floor::receive::MinimalBenchServerReceiveOptions;
 use generator::admin_client::BenchAdminClient;
 use generator::{IoErrorContextExt, Result};
 
-use crate::broker::free_address;
+use crate::broker::{evict_directory, free_address};
 use crate::child_process::{BenchChildProcess, CpuAffinity};
+
+/// The bare broker's default memory for batches.
+pub const MEMORY_MIB: u16 = 64;
 
 /// The bare loop to run.
 #[derive(Clone, Copy, Debug)]
 pub enum MinimalBenchServerKind {
+    /// The bare broker, in a directory that is created and deleted.
+    Broker(bare_broker::Options),
     /// Receive, CRC-32C, write; to a directory that is created and deleted.
     Receive(MinimalBenchServerReceiveOptions),
     /// sendfile from a directory that `prepare` has filled.
@@ -39,17 +45,27 @@ impl MinimalBenchServerProcess {
         fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
         let mut command = Command::new(own);
         let (name, removes) = match which {
+            MinimalBenchServerKind::Broker(_) => ("floor-broker", Some(dir.to_owned())),
             MinimalBenchServerKind::Receive(_) => ("floor-receive", Some(dir.to_owned())),
             MinimalBenchServerKind::Sendfile => ("floor-sendfile", None),
         };
         command.args([name, "--listen", &address.to_string(), "--dir"]);
         command.arg(dir);
-        if let MinimalBenchServerKind::Receive(options) = which {
-            command.args(options.has_whole_responses.then_some("--whole-responses"));
-            if let Some(retention) = options.retention {
-                command.arg(format!("--segment-bytes={}", retention.segment_bytes));
-                command.arg(format!("--retention-bytes={}", retention.retention_bytes));
+        let retention = match which {
+            MinimalBenchServerKind::Broker(options) => {
+                command.arg(format!("--partitions={}", options.partitions));
+                command.arg(format!("--memory-mib={}", options.memory_bytes >> 20));
+                options.retention
             }
+            MinimalBenchServerKind::Receive(options) => {
+                command.args(options.has_whole_responses.then_some("--whole-responses"));
+                options.retention
+            }
+            MinimalBenchServerKind::Sendfile => None,
+        };
+        if let Some(retention) = retention {
+            command.arg(format!("--segment-bytes={}", retention.segment_bytes));
+            command.arg(format!("--retention-bytes={}", retention.retention_bytes));
         }
         let output = dir.join("output.log");
         let mut process = BenchChildProcess::start(name, &mut command, &output, placement)?;
@@ -63,6 +79,12 @@ impl MinimalBenchServerProcess {
 
     pub fn pid(&self) -> u32 {
         self.process.pid()
+    }
+
+    /// Writes the files that the loop has created to the disk, and drops them from the page cache.
+    pub fn evict(&self) -> Result<()> {
+        let evicted = self.removes.as_deref().map_or(Ok(()), evict_directory);
+        evicted.context("evicting the bare loop's files from the page cache")
     }
 
     /// Stops the loop and deletes its files.

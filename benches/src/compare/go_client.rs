@@ -29,6 +29,7 @@ pub struct GoClient {
 #[derive(Clone, Default, Serialize)]
 pub struct Load {
     pub server: String,
+    pub certificate: String,
     pub topic: String,
     pub producers: u32,
     pub rate: u64,
@@ -42,16 +43,24 @@ pub struct Load {
     pub consumed: bool,
 }
 
-/// What the program reports. Only `records_ever` includes those before the measured part.
+/// What the program reports. Only `records_ever` and `records_consumed` include those before the measured part.
 #[derive(Deserialize)]
 pub struct Report {
     pub records: u64,
     pub records_ever: i64,
+    pub records_consumed: i64,
     pub seconds: f64,
     /// p99, p99.9 and the maximum.
     pub latencies_ms: [f64; 3],
     /// For each second, the longest latency of the records that were due in it.
     pub longest_ms_by_second: Vec<f64>,
+}
+
+/// What the measured part of a load has cost the brokers.
+pub struct Cost {
+    pub total: BenchCpuAndMemoryCost,
+    /// The part of the CPU time in user mode.
+    pub user_us_per_record: f64,
 }
 
 impl GoClient {
@@ -79,7 +88,7 @@ impl GoClient {
     }
 
     /// Also returns what the measured part has cost the brokers.
-    pub fn run(&self, load: &Load, pids: &[u32]) -> Result<(Report, BenchCpuAndMemoryCost)> {
+    pub fn run(&self, load: &Load, pids: &[u32]) -> Result<(Report, Cost)> {
         let mut command = Command::new(self.dir.join("franz-go"));
         command.arg(serde_json::json!(load).to_string());
         let (process, _input, output) = BenchChildProcess::start_piped(
@@ -97,9 +106,23 @@ impl GoClient {
         };
         let ((_, before), (line, after)) = (next()?, next()?);
         let report: Report = serde_json::from_str(&line).map_err(|_| process.failure(&line))?;
+        let (sent, consumed) = (report.records_ever, report.records_consumed);
+        if load.consumed && consumed != sent {
+            return Err(BenchError::Unusable(format!(
+                "{sent} records were acknowledged, and {consumed} consumed"
+            )));
+        }
         let bytes = report.records * load.record_bytes;
-        let cost =
+        let total =
             BenchCpuAndMemoryCost::between(before, after, report.seconds, report.records, bytes);
-        Ok((report, cost))
+        let user_us_per_record =
+            (after.user_seconds - before.user_seconds) * 1e6 / report.records as f64;
+        Ok((
+            report,
+            Cost {
+                total,
+                user_us_per_record,
+            },
+        ))
     }
 }

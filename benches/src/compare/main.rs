@@ -51,8 +51,8 @@ use std::process::ExitCode;
 
 use benches::floor::receive::{self, MinimalBenchServerReceiveOptions};
 use benches::floor::segments::MinimalBenchServerRetention;
-use benches::floor::sendfile;
-use clap::{Parser, Subcommand};
+use benches::floor::{broker as bare_broker, sendfile};
+use clap::{Args, Parser, Subcommand, value_parser};
 use generator::{IoErrorContextExt, Result};
 
 use burst_process::LoginBurstBenchOptions;
@@ -72,12 +72,31 @@ enum BrokerComparisonBenchCommand {
     Run(Box<BrokerComparisonBenchOptions>),
     /// Measure four values of chiplog, Kafka 4 and the bare loops, with Java's client.
     Headline(Box<BrokerComparisonBenchOptions>),
+    /// Measure the CPU time for a record of chiplog, Kafka 4 and the bare broker, with franz-go's small batches.
+    SmallBatches(Box<BrokerComparisonBenchOptions>),
     /// Measure one node, three replicas and fail-over, and write tables and plots to docs/benchmarks.md or --markdown.
     Document(Box<BrokerComparisonBenchOptions>),
     /// Measure how long clients wait while one of a broker's two disks is frozen; needs root.
     FrozenDisk(Box<FrozenDiskBenchOptions>),
     /// Repeat bursts of logins until the standard input is closed.
     LoginBursts(LoginBurstBenchOptions),
+    /// Run the bare broker for franz-go's loads: check, assign offsets, write, serve consumers.
+    FloorBroker {
+        /// Address to listen on.
+        #[arg(long)]
+        listen: SocketAddr,
+        /// Directory to write to.
+        #[arg(long)]
+        dir: PathBuf,
+        /// Number of partitions, which all topics share.
+        #[arg(long, default_value_t = 6)]
+        partitions: usize,
+        /// Memory for the newest batches; older ones are sent from the files.
+        #[arg(long, default_value_t = floor_process::MEMORY_MIB, value_parser = value_parser!(u16).range(1..4096))]
+        memory_mib: u16,
+        #[command(flatten)]
+        retention: RetentionArgs,
+    },
     /// Run the bare loop for produce requests: receive, CRC-32C, write.
     FloorReceive {
         /// Address to listen on.
@@ -92,12 +111,8 @@ enum BrokerComparisonBenchCommand {
         /// Respond with partitions and offsets, as real clients need.
         #[arg(long)]
         whole_responses: bool,
-        /// Begin a new file after this many bytes.
-        #[arg(long, requires = "retention_bytes")]
-        segment_bytes: Option<u64>,
-        /// Delete a partition's oldest files beyond this many bytes.
-        #[arg(long, requires = "segment_bytes")]
-        retention_bytes: Option<u64>,
+        #[command(flatten)]
+        retention: RetentionArgs,
     },
     /// Run the bare loop for fetch requests: sendfile.
     FloorSendfile {
@@ -108,6 +123,25 @@ enum BrokerComparisonBenchCommand {
         #[arg(long)]
         dir: PathBuf,
     },
+}
+
+#[derive(Args)]
+struct RetentionArgs {
+    /// Begin a new file after this many bytes.
+    #[arg(long, requires = "retention_bytes")]
+    segment_bytes: Option<u64>,
+    /// Delete a partition's oldest files beyond this many bytes.
+    #[arg(long, requires = "segment_bytes")]
+    retention_bytes: Option<u64>,
+}
+
+impl RetentionArgs {
+    fn retention(&self) -> Option<MinimalBenchServerRetention> {
+        Some(MinimalBenchServerRetention {
+            segment_bytes: self.segment_bytes?,
+            retention_bytes: self.retention_bytes?,
+        })
+    }
 }
 
 fn main() -> ExitCode {
@@ -125,24 +159,34 @@ fn run(command: BrokerComparisonBenchCommand) -> Result<()> {
     match command {
         BrokerComparisonBenchCommand::Run(options) => commands::run(&options),
         BrokerComparisonBenchCommand::Headline(options) => commands::headline(*options),
+        BrokerComparisonBenchCommand::SmallBatches(options) => commands::small_batches(*options),
         BrokerComparisonBenchCommand::Document(options) => commands::document(*options),
         BrokerComparisonBenchCommand::FrozenDisk(options) => frozen_disk::run(&options),
         BrokerComparisonBenchCommand::LoginBursts(options) => burst_process::run(options),
+        BrokerComparisonBenchCommand::FloorBroker {
+            listen,
+            dir,
+            partitions,
+            memory_mib,
+            retention,
+        } => {
+            let options = bare_broker::Options {
+                partitions,
+                memory_bytes: usize::from(memory_mib) << 20,
+                retention: retention.retention(),
+            };
+            match bare_broker::serve(listen_at(listen)?, &dir, options)? {}
+        }
         BrokerComparisonBenchCommand::FloorReceive {
             listen,
             dir,
             partitions,
             whole_responses,
-            segment_bytes,
-            retention_bytes,
+            retention,
         } => {
-            let retention = |(segment_bytes, retention_bytes)| MinimalBenchServerRetention {
-                segment_bytes,
-                retention_bytes,
-            };
             let options = MinimalBenchServerReceiveOptions {
                 has_whole_responses: whole_responses,
-                retention: segment_bytes.zip(retention_bytes).map(retention),
+                retention: retention.retention(),
             };
             match receive::serve(listen_at(listen)?, &dir, partitions, options)? {}
         }

@@ -1,4 +1,4 @@
-//! The options of `bench-compare run`, `headline` and `document`.
+//! The options of `bench-compare run`, `headline`, `small-batches` and `document`.
 
 use std::path::PathBuf;
 

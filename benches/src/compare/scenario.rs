@@ -69,6 +69,11 @@ pub enum BenchScenario {
     Steady,
     /// With franz-go: 20,000 keyed records/s over 48 partitions, with a consumer at the tail.
     Keyed,
+    /// With franz-go: keyed over 1,000 partitions.
+    #[value(name = "keyed-1000")]
+    Keyed1000,
+    /// With franz-go: keyed over TLS; needs openssl.
+    KeyedTls,
     /// With franz-go: keyed, compressed with lz4.
     KeyedLz4,
     /// With franz-go: keyed, compressed with zstd.
@@ -93,6 +98,8 @@ impl BenchScenario {
     /// The loads that franz-go sends to one node. Steady is last, since the disk is busy with its deletions for a while.
     pub const OF_PRODUCTION: &[Self] = &[
         Self::Keyed,
+        Self::Keyed1000,
+        Self::KeyedTls,
         Self::KeyedLz4,
         Self::KeyedZstd,
         Self::OneInFlight,
@@ -104,6 +111,10 @@ impl BenchScenario {
     ];
     /// Those that it sends to three.
     pub const OF_REPLICATED_PRODUCTION: &[Self] = &[Self::KeyedReplicated, Self::SteadyReplicated];
+
+    /// Those of the table of small batches.
+    pub const OF_SMALL_BATCHES: &[Self] =
+        &[Self::Keyed, Self::Keyed1000, Self::OneInFlight, Self::Paced];
 
     /// Those that last `--steady-seconds`, while retention deletes.
     pub const STEADY: [Self; 3] = [Self::Steady, Self::SteadyMixed, Self::SteadyReplicated];
@@ -213,6 +224,8 @@ impl BenchScenario {
             Self::Steady => "steady",
             Self::SteadyMixed => "steady-mixed",
             Self::Keyed => "keyed",
+            Self::Keyed1000 => "keyed-1000",
+            Self::KeyedTls => "keyed-tls",
             Self::KeyedLz4 => "keyed-lz4",
             Self::KeyedZstd => "keyed-zstd",
             Self::ColdRead => "cold-read",

@@ -23,7 +23,7 @@ const OTHER_USER: &str = "other";
 const PASSWORD: &str = "bench-compare";
 const MECHANISM: ScramMechanism = ScramMechanism::Sha256;
 /// The only one that clients offer, so that all brokers do the same work. It is the first choice of Java.
-const CIPHER_SUITE: &str = "TLS_AES_256_GCM_SHA384";
+pub const CIPHER_SUITE: &str = "TLS_AES_256_GCM_SHA384";
 /// The timeout for a new user to be able to log in.
 const KNOWN_WITHIN: Nanos = Nanos(30_000_000_000);
 const POLL_INTERVAL: Nanos = Nanos(100_000_000);
@@ -96,7 +96,7 @@ pub fn endpoint(access: &BenchClientConnectionSettings) -> Result<BrokerConnecto
 
 /// Returns the paths of a key store and of its certificate. RSA is what most installations have, and its
 /// handshakes cost a broker more than those with elliptic curves.
-fn create_certificate(dir: &Path) -> Result<(PathBuf, PathBuf)> {
+pub fn create_certificate(dir: &Path) -> Result<(PathBuf, PathBuf)> {
     let (key, certificate) = (dir.join("broker.key"), dir.join("broker.crt"));
     let mut openssl = Command::new("openssl");
     openssl

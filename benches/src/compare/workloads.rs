@@ -37,6 +37,12 @@ const SETTLE_SECONDS: f64 = 1.0;
 
 /// In the names of the values that are the cost of brokers.
 pub const BROKER_COST: &str = "broker CPU";
+/// The brokers' CPU time for a record of franz-go, and its two parts.
+pub const CPU_PER_RECORD: [&str; 3] = [
+    "broker CPU-us/record",
+    "of that in user mode",
+    "of that in the kernel",
+];
 /// In the name of the value that is the cost of Java's client.
 pub const CLIENT_COST: &str = "client CPU";
 

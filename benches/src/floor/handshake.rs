@@ -21,10 +21,12 @@ use protocol::wire::{EncodeError, EncodedFrame, WireDecoder, WireEncoder};
 use generator::frames::{self, DecodeFn, VersionedApi};
 use generator::{BenchError, Result};
 
-/// The supported APIs, each with its only version.
+const PRODUCE_VERSION: i16 = 9;
+const FETCH_VERSION: i16 = 12;
+/// The supported APIs, each with its only version. A server may choose other versions of the first two.
 const SUPPORTED: [(ApiKey, i16); 6] = [
-    (ApiKey::Produce, 9),
-    (ApiKey::Fetch, 12),
+    (ApiKey::Produce, PRODUCE_VERSION),
+    (ApiKey::Fetch, FETCH_VERSION),
     (ApiKey::ListOffsets, 7),
     (ApiKey::Metadata, 9),
     (ApiKey::ApiVersions, 3),
@@ -49,6 +51,25 @@ pub struct MinimalBenchServerClusterMetadata {
     pub address: SocketAddr,
     /// The number of records in each partition of any topic.
     pub records: Vec<i64>,
+    /// The first offset that retention has kept in each partition.
+    pub start_offsets: Vec<i64>,
+    /// The only version of Produce.
+    pub produce_version: i16,
+    /// The only version of Fetch.
+    pub fetch_version: i16,
+}
+
+impl MinimalBenchServerClusterMetadata {
+    /// A cluster whose logs begin at 0, with the versions that [`RequestHeaderPrefix::is`] accepts.
+    pub fn new(address: SocketAddr, records: Vec<i64>) -> Self {
+        Self {
+            address,
+            start_offsets: vec![0; records.len()],
+            records,
+            produce_version: PRODUCE_VERSION,
+            fetch_version: FETCH_VERSION,
+        }
+    }
 }
 
 impl RequestHeaderPrefix {
@@ -78,7 +99,7 @@ pub fn respond(frame: &[u8], cluster: &MinimalBenchServerClusterMetadata) -> Res
     let known = SUPPORTED.into_iter().find(|&(key, _)| head.is(key));
     let encoded = match known {
         Some((key @ ApiKey::ApiVersions, version)) => {
-            let response = api_versions();
+            let response = api_versions(cluster);
             write(key, head, |out| response.encode(out, version))
         }
         Some((key @ ApiKey::Metadata, version)) => {
@@ -103,7 +124,7 @@ pub fn respond(frame: &[u8], cluster: &MinimalBenchServerClusterMetadata) -> Res
         None if head.key == ApiKey::ApiVersions.code() => {
             let response = ApiVersionsResponse {
                 error_code: ErrorCode::UnsupportedVersion.code(),
-                ..api_versions()
+                ..api_versions(cluster)
             };
             let head = RequestHeaderPrefix { version: 0, ..head };
             write(ApiKey::ApiVersions, head, |out| response.encode(out, 0))
@@ -145,11 +166,18 @@ pub fn write(
     })
 }
 
-fn api_versions() -> ApiVersionsResponse<'static> {
-    let spoken = |(key, version): (ApiKey, i16)| ApiVersion {
-        api_key: key.code(),
-        min_version: version,
-        max_version: version,
+fn api_versions(cluster: &MinimalBenchServerClusterMetadata) -> ApiVersionsResponse<'static> {
+    let spoken = |(key, version): (ApiKey, i16)| {
+        let version = match key {
+            ApiKey::Produce => cluster.produce_version,
+            ApiKey::Fetch => cluster.fetch_version,
+            _ => version,
+        };
+        ApiVersion {
+            api_key: key.code(),
+            min_version: version,
+            max_version: version,
+        }
     };
     ApiVersionsResponse {
         api_keys: SUPPORTED.map(spoken).to_vec(),
@@ -192,13 +220,14 @@ fn list_offsets<'a>(
     cluster: &MinimalBenchServerClusterMetadata,
 ) -> ListOffsetsResponse<'a> {
     let partition = |requested: &ListOffsetsPartition| {
-        let end = cluster.records.get(requested.partition_index as usize);
+        let offsets = match requested.timestamp {
+            -2 => &cluster.start_offsets,
+            _ => &cluster.records,
+        };
+        let offset = offsets.get(requested.partition_index as usize);
         ListOffsetsPartitionResponse {
             partition_index: requested.partition_index,
-            offset: match requested.timestamp {
-                -2 => 0,
-                _ => end.copied().unwrap_or(-1),
-            },
+            offset: offset.copied().unwrap_or(-1),
             ..ListOffsetsPartitionResponse::default()
         }
     };

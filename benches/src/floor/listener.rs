@@ -1,4 +1,4 @@
-//! The event loop of both bare loops: accepts clients, and passes on the events of their sockets.
+//! The event loop of `receive` and `sendfile`: accepts clients, and passes on the events of their sockets.
 
 use std::convert::Infallible;
 use std::io;

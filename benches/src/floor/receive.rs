@@ -38,10 +38,7 @@ pub fn serve(
     let listener = MinimalBenchServerListener::new(listener).context("listening")?;
     let create = |partition| MinimalBenchServerLog::create(dir, partition, options.retention);
     let mut files = (0..partitions).map(create).collect::<Result<Vec<_>>>()?;
-    let mut cluster = MinimalBenchServerClusterMetadata {
-        address: listener.address,
-        records: vec![0; partitions],
-    };
+    let mut cluster = MinimalBenchServerClusterMetadata::new(listener.address, vec![0; partitions]);
     let mut file_next = 0;
     listener.serve(BenchConnection::over, |client, event| {
         if event.readable && !client.receive_unless_closed() {

@@ -1,9 +1,11 @@
-//! The files of one partition of the bare loop, with segments and retention by size if they are asked for.
+//! The files of one partition of a bare loop, with segments and retention by size if they are asked for.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::thread::{self, JoinHandle};
 
 use generator::{BenchError, IoErrorContextExt, Result};
@@ -17,13 +19,19 @@ pub struct MinimalBenchServerRetention {
     pub retention_bytes: u64,
 }
 
-/// The files to which one partition's requests are appended.
+/// The files of one partition. A position in the log counts the bytes of all earlier segments, deleted ones too.
 pub(super) struct MinimalBenchServerLog {
     first_path: PathBuf,
     retention: Option<MinimalBenchServerRetention>,
     active: File,
     active_path: PathBuf,
     active_bytes: u64,
+    /// The position at which the active segment begins.
+    active_position: u64,
+    /// The position at which the oldest segment begins.
+    start_position: u64,
+    /// The segment that was read last, with its position. It stays open, because the kernel reads ahead by open file.
+    reader: Option<(u64, Rc<File>)>,
     /// The other segments with their sizes, oldest first.
     closed: VecDeque<(PathBuf, u64)>,
     rolls: u64,
@@ -43,6 +51,9 @@ impl MinimalBenchServerLog {
             active_path: path.clone(),
             first_path: path,
             active_bytes: 0,
+            active_position: 0,
+            start_position: 0,
+            reader: None,
             closed: VecDeque::new(),
             rolls: 0,
             deletion: None,
@@ -50,16 +61,62 @@ impl MinimalBenchServerLog {
     }
 
     pub fn append(&mut self, frame: &[u8]) -> Result<()> {
-        let written = self.active.write_all_at(frame, self.active_bytes);
+        let position = self.reserve(frame.len());
+        let written = self.active.write_all_at(frame, position);
         written.context("writing")?;
-        self.active_bytes += frame.len() as u64;
-        match self.retention {
-            Some(retention) if self.active_bytes >= retention.segment_bytes => {
-                self.roll()?;
-                self.delete_beyond(retention.retention_bytes)
-            }
-            _ => Ok(()),
+        match self.is_full() {
+            true => self.roll_and_delete(),
+            false => Ok(()),
         }
+    }
+
+    /// Returns where in the active segment the caller must write `bytes`, before the next roll.
+    pub fn reserve(&mut self, bytes: usize) -> u64 {
+        let position = self.active_bytes;
+        self.active_bytes += bytes as u64;
+        position
+    }
+
+    /// Begins a new segment, and deletes those beyond the retention.
+    pub fn roll_and_delete(&mut self) -> Result<()> {
+        self.roll()?;
+        let retention = self.retention;
+        retention.map_or(Ok(()), |it| self.delete_beyond(it.retention_bytes))
+    }
+
+    /// Opens the segment with a position of the log for reading, and also returns the positions that it has.
+    pub fn open_segment(&mut self, position: u64) -> Result<(Rc<File>, Range<u64>)> {
+        let mut path = &self.active_path;
+        let mut segment = self.active_position..self.end_position();
+        for (earlier, bytes) in self.closed.iter().rev() {
+            if position >= segment.start {
+                break;
+            }
+            (path, segment) = (earlier, segment.start - bytes..segment.start);
+        }
+        let file = match self.reader.take() {
+            Some((start, file)) if start == segment.start => file,
+            _ => Rc::new(File::open(path).context(format!("opening {}", path.display()))?),
+        };
+        self.reader = Some((segment.start, Rc::clone(&file)));
+        Ok((file, segment))
+    }
+
+    pub fn active(&self) -> &File {
+        &self.active
+    }
+
+    /// Whether the active segment has reached `segment.bytes`.
+    pub fn is_full(&self) -> bool {
+        (self.retention).is_some_and(|it| self.active_bytes >= it.segment_bytes)
+    }
+
+    pub fn start_position(&self) -> u64 {
+        self.start_position
+    }
+
+    pub fn end_position(&self) -> u64 {
+        self.active_position + self.active_bytes
     }
 
     fn roll(&mut self) -> Result<()> {
@@ -69,6 +126,7 @@ impl MinimalBenchServerLog {
         self.active = create(&path)?;
         let full = std::mem::replace(&mut self.active_path, path);
         self.closed.push_back((full, self.active_bytes));
+        self.active_position += self.active_bytes;
         self.active_bytes = 0;
         Ok(())
     }
@@ -89,6 +147,7 @@ impl MinimalBenchServerLog {
             && bytes - oldest_bytes >= retention_bytes
         {
             bytes -= oldest_bytes;
+            self.start_position += oldest_bytes;
             expired.extend(self.closed.pop_front().map(|(path, _)| path));
         }
         let delete =

@@ -34,7 +34,7 @@ use generator::{IoErrorContextExt, Result};
 /// buffers several MiB in the socket, which are no longer in the CPU cache when they are read: 0.35
 /// instead of 0.23 CPU-s/GB, and the same for the reader. With a smaller buffer, the reader waits
 /// more often.
-const SEND_BUFFER_BYTES: usize = 262_144;
+pub(super) const SEND_BUFFER_BYTES: usize = 262_144;
 
 /// Writes the files for this loop, with `batches` full batches for each of `partitions`.
 pub fn prepare(
@@ -92,13 +92,8 @@ pub fn serve(listener: TcpListener, dir: &Path) -> Result<Infallible> {
     while let Ok(file) = File::open(dir.join(format!("{}.batches", files.len()))) {
         files.push(SendfileBenchRecordBatchFile::new(file).context("reading a file of batches")?);
     }
-    let cluster = MinimalBenchServerClusterMetadata {
-        address: listener.address,
-        records: files
-            .iter()
-            .map(SendfileBenchRecordBatchFile::records)
-            .collect(),
-    };
+    let records = files.iter().map(SendfileBenchRecordBatchFile::records);
+    let cluster = MinimalBenchServerClusterMetadata::new(listener.address, records.collect());
     listener.serve(SendfileBenchServerConnection::new, |client, event| {
         let connection = &mut client.connection;
         let is_open = !event.readable || connection.receive_unless_closed();

@@ -93,7 +93,7 @@ fn attend(mut stream: TcpStream, address: SocketAddr, partitions: &Partitions) {
             let records = logs.iter().map(|log| log.end).collect();
             handshake::respond(
                 &frame,
-                &MinimalBenchServerClusterMetadata { address, records },
+                &MinimalBenchServerClusterMetadata::new(address, records),
             )
             .expect("handshake")
         };

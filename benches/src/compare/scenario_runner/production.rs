@@ -1,49 +1,83 @@
-//! The loads of production, sent by franz-go to one node or to three combined nodes.
+//! The loads of production, sent by franz-go to one node, to three combined nodes, or to the bare broker.
 
-use generator::admin_client::{BenchAdminClient, BenchOffsetSpec};
-use generator::process_cost::BenchCpuAndMemoryCost;
+use std::fs;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use benches::floor::broker as bare_broker;
+use benches::floor::segments::MinimalBenchServerRetention;
+use generator::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopicWithLeaders};
 use generator::produce::ProduceBenchOptions;
-use generator::{BenchError, Result};
+use generator::{BenchError, IoErrorContextExt, Result};
 use rustix::process::Signal;
 
 use super::BenchScenarioRunner;
 use super::sustained::BROKER_SETTINGS;
 use crate::background_loads;
-use crate::broker::{BenchBroker, BenchBrokerExtraConfig};
+use crate::broker::{BenchBroker, BenchBrokerExtraConfig, free_address};
 use crate::cluster::ThreeBrokerBenchCluster;
-use crate::go_client::{GoClient, Load, Report};
+use crate::floor_process::{self, MinimalBenchServerKind, MinimalBenchServerProcess};
+use crate::go_client::{Cost, GoClient, Load, Report};
 use crate::load_client::{offset_sum, prepare_topic};
+use crate::options::BrokerComparisonBenchParticipant::Floor;
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::scenario::BenchScenario::{
-    self, Bulk, ColdRead, Keyed, KeyedLz4, KeyedReplicated, KeyedZstd, OneInFlight, Paced, Steady,
-    SteadyMixed, SteadyReplicated,
+    self, Bulk, ColdRead, Keyed, Keyed1000, KeyedLz4, KeyedReplicated, KeyedTls, KeyedZstd,
+    OneInFlight, Paced, Steady, SteadyMixed, SteadyReplicated,
 };
+use crate::secured_server::{CIPHER_SUITE, create_certificate};
 use crate::topic_requests::TopicRequests;
-use crate::workloads::{NamedMetrics, PARTITIONS};
+use crate::workloads::{CPU_PER_RECORD, NamedMetrics, PARTITIONS};
 
 const KEYED_PARTITIONS: u32 = 48;
 const STEADY_SEGMENT_BYTES: u64 = 256 << 20;
 /// Three brokers share the machine, so they get this part of a rate.
 const REPLICATED_RATE_DIVISOR: u64 = 4;
+/// Enough for franz-go's largest batch. With more, the bare broker would not read all records from its files.
+const COLD_READ_MEMORY_MIB: u16 = 1;
+
+/// The brokers that a scenario needs.
+#[derive(Clone, Copy, PartialEq)]
+enum Setup {
+    OneNodeWithTls,
+    OneNode,
+    ThreeNodes,
+}
+
+/// The running brokers of a side.
+struct Servers {
+    side: BrokerComparisonBenchParticipant,
+    /// Empty for the bare broker, which is started for each run.
+    brokers: Vec<BenchBroker>,
+    /// The listener for TLS, and the file with its certificate.
+    tls: Option<(SocketAddr, PathBuf)>,
+}
 
 impl BenchScenarioRunner<'_> {
-    /// Runs the selected scenarios, with the same brokers for all that have the same number of them.
+    /// Runs the selected scenarios, with the same brokers for all that have the same setup.
     pub(super) fn production(&mut self) -> Result<()> {
         let options = self.options;
-        for (nodes, all) in [
-            (1, BenchScenario::OF_PRODUCTION),
-            (3, BenchScenario::OF_REPLICATED_PRODUCTION),
-        ] {
-            if !options.wants_any(|it| all.contains(&it)) {
+        let all = [
+            BenchScenario::OF_PRODUCTION,
+            BenchScenario::OF_REPLICATED_PRODUCTION,
+        ]
+        .concat();
+        for setup in [Setup::OneNodeWithTls, Setup::OneNode, Setup::ThreeNodes] {
+            let mut scenarios = all.clone();
+            scenarios.retain(|&it| options.wants(it) && Setup::of(it) == setup);
+            if scenarios.is_empty() {
                 continue;
             }
             let client = GoClient::build(&self.dir.join("go"))?;
-            let start = |side| Ok((side, self.start_nodes(side, nodes)?));
-            let sides: Vec<_> = options.broker_sides().map(start).collect::<Result<_>>()?;
-            for &scenario in all.iter().filter(|it| options.wants(**it)) {
-                self.compare_sides(scenario, &client, &sides)?;
+            let start = |side| self.start_servers(side, setup);
+            let sides: Vec<_> = options.sides().map(start).collect::<Result<_>>()?;
+            for scenario in scenarios {
+                // The bare broker has no TLS, no replication and no cleaner.
+                let has_floor = setup == Setup::OneNode && scenario != SteadyMixed;
+                let sides = sides.iter().filter(|it| has_floor || it.side != Floor);
+                self.compare_sides(scenario, &client, &sides.collect::<Vec<_>>())?;
             }
-            for mut broker in sides.into_iter().flat_map(|(_, brokers)| brokers) {
+            for mut broker in sides.into_iter().flat_map(|it| it.brokers) {
                 // The controlled shutdown of the last voter would wait for its quorum.
                 broker.process.signal(Signal::KILL);
                 broker.remove()?;
@@ -52,13 +86,21 @@ impl BenchScenarioRunner<'_> {
         Ok(())
     }
 
-    fn start_nodes(
+    fn start_servers(
         &self,
         side: BrokerComparisonBenchParticipant,
-        nodes: usize,
-    ) -> Result<Vec<BenchBroker>> {
+        setup: Setup,
+    ) -> Result<Servers> {
         let options = self.options;
-        if nodes > 1 {
+        let mut servers = Servers {
+            side,
+            brokers: Vec::new(),
+            tls: None,
+        };
+        let Some(make) = options.make(side)? else {
+            return Ok(servers);
+        };
+        if setup == Setup::ThreeNodes {
             let started = ThreeBrokerBenchCluster::start_combined(
                 side,
                 options,
@@ -66,29 +108,36 @@ impl BenchScenarioRunner<'_> {
                 BROKER_SETTINGS,
                 Ok,
             );
-            return Ok(std::mem::take(&mut started?.0.brokers));
+            servers.brokers = std::mem::take(&mut started?.0.brokers);
+            return Ok(servers);
         }
-        let additions = BenchBrokerExtraConfig {
+        let mut additions = BenchBrokerExtraConfig {
             settings: BROKER_SETTINGS.to_owned(),
             ..BenchBrokerExtraConfig::default()
         };
-        let (make, dir) = (
-            options.make(side)?.expect("a side with brokers"),
-            self.dir.join(side.name()),
-        );
-        Ok(vec![BenchBroker::start_with(
-            &make,
-            &additions,
-            &dir,
-            options.server_placement(),
-        )?])
+        if setup == Setup::OneNodeWithTls {
+            let dir = self.dir.join(format!("{}-certificate", side.name()));
+            fs::create_dir_all(&dir).context(format!("creating {}", dir.display()))?;
+            let ((key_store, certificate), address) = (create_certificate(&dir)?, free_address()?);
+            additions.listeners.push(("SSL", address));
+            // A Go client cannot choose among the cipher suites of TLS 1.3.
+            additions.settings += &format!(
+                "ssl.keystore.type=PEM\nssl.keystore.location={}\nssl.cipher.suites={CIPHER_SUITE}\n",
+                key_store.display()
+            );
+            servers.tls = Some((address, certificate));
+        }
+        let (dir, placement) = (self.dir.join(side.name()), options.server_placement());
+        let broker = BenchBroker::start_with(&make, &additions, &dir, placement)?;
+        servers.brokers.push(broker);
+        Ok(servers)
     }
 
     fn compare_sides(
         &mut self,
         scenario: BenchScenario,
         client: &GoClient,
-        sides: &[(BrokerComparisonBenchParticipant, Vec<BenchBroker>)],
+        sides: &[&Servers],
     ) -> Result<()> {
         let load = load(scenario, self.options);
         let named = |name: &str, seconds| Load {
@@ -96,97 +145,184 @@ impl BenchScenarioRunner<'_> {
             seconds,
             ..load.clone()
         };
-        for (side, brokers) in sides {
-            self.warm_up_jvms(scenario, *side, &pids(brokers), |name| {
-                Ok(self
-                    .send(scenario, client, brokers, named(name, self.options.seconds))?
-                    .0)
+        for servers in sides {
+            self.warm_up_jvms(scenario, servers.side, &servers.pids(), |name| {
+                let load = named(name, self.options.seconds);
+                Ok(self.send(scenario, client, servers, load)?.0)
             })?;
         }
         let mut longest_ms = vec![Vec::new(); sides.len()];
         for run in 0..self.options.runs {
-            for ((side, brokers), longest_ms) in sides.iter().zip(&mut longest_ms) {
-                let (figures, report) = self.send(
-                    scenario,
-                    client,
-                    brokers,
-                    named(&run.to_string(), load.seconds),
-                )?;
-                self.keep(scenario, *side, run, figures);
+            for (servers, longest_ms) in sides.iter().zip(&mut longest_ms) {
+                let load = named(&run.to_string(), load.seconds);
+                let (figures, report) = self.send(scenario, client, servers, load)?;
+                self.keep(scenario, servers.side, run, figures);
                 longest_ms.extend(report.longest_ms_by_second);
             }
         }
         if matches!(scenario, Steady | SteadyMixed) && self.pauses.is_empty() {
             // The plot has all runs of a side, one after the other.
-            for ((side, _), longest_ms) in sides.iter().zip(longest_ms) {
+            for (servers, longest_ms) in sides.iter().zip(longest_ms) {
                 self.pauses
-                    .push((*side, (0..).map(f64::from).zip(longest_ms).collect()));
+                    .push((servers.side, (0..).map(f64::from).zip(longest_ms).collect()));
             }
         }
         Ok(())
     }
 
-    /// Sends a load to a new topic, and deletes that.
     fn send(
         &self,
         scenario: BenchScenario,
         client: &GoClient,
-        brokers: &[BenchBroker],
-        mut load: Load,
+        servers: &Servers,
+        load: Load,
     ) -> Result<(NamedMetrics, Report)> {
-        load.server = brokers[0].address.to_string();
-        let is_steady = BenchScenario::STEADY.contains(&scenario);
-        let replicas = brokers.len() as u64;
+        let replicas = servers.brokers.len().max(1) as u64;
         let retained = (self.options.retained_gb * 1e9) as u64;
-        let retention = vec![
-            format!("segment.bytes={STEADY_SEGMENT_BYTES}"),
-            format!(
-                "retention.bytes={}",
-                retained / u64::from(PARTITIONS) / replicas
-            ),
-        ];
         let written = load.records.max(load.rate * load.seconds as u64) * load.record_bytes;
         self.settle((written * replicas * 3 / 2).min(2 * retained));
-        let topic = prepare_topic(&ProduceBenchOptions {
-            bootstrap_server: load.server.clone(),
-            topic: load.topic.clone(),
-            create_topic: true,
-            partitions: if load.keyed {
-                KEYED_PARTITIONS
-            } else {
-                PARTITIONS
+        let retention = MinimalBenchServerRetention {
+            segment_bytes: STEADY_SEGMENT_BYTES,
+            retention_bytes: retained / u64::from(PARTITIONS) / replicas,
+        };
+        let run = Run {
+            scenario,
+            client,
+            partitions: match scenario {
+                Keyed1000 => 1000,
+                _ if load.keyed => KEYED_PARTITIONS,
+                _ => PARTITIONS,
             },
-            replication_factor: replicas as _,
-            topic_config: if is_steady { retention } else { Vec::new() },
+            retention: BenchScenario::STEADY
+                .contains(&scenario)
+                .then_some(retention),
+            load,
+        };
+        match servers.side {
+            Floor => self.send_to_floor(run),
+            _ => self.send_to_brokers(run, servers),
+        }
+    }
+
+    /// Sends a load to a new topic, and deletes that.
+    fn send_to_brokers(
+        &self,
+        mut run: Run<'_>,
+        servers: &Servers,
+    ) -> Result<(NamedMetrics, Report)> {
+        let (first, pids) = (&servers.brokers[0], servers.pids());
+        run.load.server = first.address.to_string();
+        let topic_config = run.retention.iter().flat_map(|it| {
+            [
+                format!("segment.bytes={}", it.segment_bytes),
+                format!("retention.bytes={}", it.retention_bytes),
+            ]
+        });
+        let topic = prepare_topic(&ProduceBenchOptions {
+            bootstrap_server: run.load.server.clone(),
+            topic: run.load.topic.clone(),
+            create_topic: true,
+            partitions: run.partitions,
+            replication_factor: servers.brokers.len() as _,
+            topic_config: topic_config.collect(),
             ..ProduceBenchOptions::default()
         })?;
         // Kafka names leaders before they have their logs, and after an error franz-go waits for up to 5 s.
         offset_sum(&topic, BenchOffsetSpec::Latest)?;
-        let measure = || client.run(&load, &pids(brokers));
+        if let Some((address, certificate)) = &servers.tls {
+            run.load.server = address.to_string();
+            run.load.certificate = certificate.display().to_string();
+        }
+        let measure = || run.measure(&topic, &pids, || first.evict(&topic.name));
         let old_records = (self.options.produce_gb * 1e6) as u64;
-        let ((mut report, mut cost), of_background) = match scenario {
+        let ((mut figures, report), of_background) = match run.scenario {
             SteadyMixed => {
-                background_loads::beside(client, &brokers[0], &load, old_records, measure)?
+                background_loads::beside(run.client, first, &run.load, old_records, measure)?
             }
             _ => (measure()?, Vec::new()),
         };
-        let (stored, sent) = (
-            offset_sum(&topic, BenchOffsetSpec::Latest)?,
-            report.records_ever,
+        figures.extend(of_background);
+        BenchAdminClient::connect_to(first.address)?.delete_topic(&topic.name)?;
+        for broker in &servers.brokers {
+            broker.wait_for_removal(&topic.name)?;
+        }
+        Ok((figures, report))
+    }
+
+    /// Sends a load to a new bare broker, and deletes its files.
+    fn send_to_floor(&self, mut run: Run<'_>) -> Result<(NamedMetrics, Report)> {
+        let memory_mib = match run.scenario {
+            ColdRead => COLD_READ_MEMORY_MIB,
+            _ => floor_process::MEMORY_MIB,
+        };
+        let kind = MinimalBenchServerKind::Broker(bare_broker::Options {
+            partitions: run.partitions as usize,
+            memory_bytes: usize::from(memory_mib) << 20,
+            retention: run.retention,
+        });
+        let (dir, placement) = (
+            self.dir.join("floor-broker"),
+            self.options.server_placement(),
         );
+        let floor = MinimalBenchServerProcess::start(kind, &dir, placement)?;
+        run.load.server = floor.address.to_string();
+        let topic = BenchAdminClient::connect_to(floor.address)?.topic(&run.load.topic)?;
+        let measured = run.measure(&topic, &[floor.pid()], || floor.evict())?;
+        floor.remove()?;
+        Ok(measured)
+    }
+}
+
+impl Setup {
+    fn of(scenario: BenchScenario) -> Self {
+        match scenario {
+            KeyedTls => Self::OneNodeWithTls,
+            KeyedReplicated | SteadyReplicated => Self::ThreeNodes,
+            _ => Self::OneNode,
+        }
+    }
+}
+
+impl Servers {
+    fn pids(&self) -> Vec<u32> {
+        self.brokers.iter().map(BenchBroker::pid).collect()
+    }
+}
+
+/// One turn of a side: a load, and the topic that it needs.
+struct Run<'a> {
+    scenario: BenchScenario,
+    client: &'a GoClient,
+    load: Load,
+    partitions: u32,
+    retention: Option<MinimalBenchServerRetention>,
+}
+
+impl Run<'_> {
+    /// Sends the load, and checks that all records are stored. `evict` drops the topic from the page cache.
+    fn measure(
+        &self,
+        topic: &BenchTopicWithLeaders,
+        pids: &[u32],
+        evict: impl FnOnce() -> Result<()>,
+    ) -> Result<(NamedMetrics, Report)> {
+        let mut load = self.load.clone();
+        let (mut report, mut cost) = self.client.run(&load, pids)?;
+        let stored = offset_sum(topic, BenchOffsetSpec::Latest)?;
+        let sent = report.records_ever;
         if stored != sent {
             return Err(BenchError::Unusable(format!(
                 "{sent} records were acknowledged, and {stored} stored"
             )));
         }
-        if scenario == ColdRead {
-            brokers[0].evict(&load.topic)?;
+        if self.scenario == ColdRead {
+            evict()?;
             (load.producers, load.consumed) = (0, true);
-            (report, cost) = client.run(&load, &pids(brokers))?;
+            (report, cost) = self.client.run(&load, pids)?;
         }
         let mut figures = figures(&load, &report, &cost);
-        if is_steady {
-            let deleted = offset_sum(&topic, BenchOffsetSpec::Earliest)? as u64 * load.record_bytes;
+        if self.retention.is_some() {
+            let deleted = offset_sum(topic, BenchOffsetSpec::Earliest)? as u64 * load.record_bytes;
             let [_, p99_9, max] = report.latencies_ms;
             figures.extend([
                 ("records/s", report.records as f64 / report.seconds),
@@ -195,17 +331,8 @@ impl BenchScenarioRunner<'_> {
                 ("GB that retention deleted", deleted as f64 / 1e9),
             ]);
         }
-        figures.extend(of_background);
-        BenchAdminClient::connect_to(brokers[0].address)?.delete_topic(&load.topic)?;
-        brokers
-            .iter()
-            .try_for_each(|it| it.wait_for_removal(&load.topic))?;
         Ok((figures, report))
     }
-}
-
-fn pids(brokers: &[BenchBroker]) -> Vec<u32> {
-    brokers.iter().map(BenchBroker::pid).collect()
 }
 
 fn load(scenario: BenchScenario, options: &BrokerComparisonBenchOptions) -> Load {
@@ -237,7 +364,7 @@ fn load(scenario: BenchScenario, options: &BrokerComparisonBenchOptions) -> Load
     match scenario {
         Steady | SteadyMixed => steady,
         SteadyReplicated => replicated(steady),
-        Keyed => keyed,
+        Keyed | Keyed1000 | KeyedTls => keyed,
         KeyedReplicated => replicated(keyed),
         KeyedLz4 => Load {
             codec: "lz4",
@@ -265,18 +392,23 @@ fn load(scenario: BenchScenario, options: &BrokerComparisonBenchOptions) -> Load
     }
 }
 
-fn figures(load: &Load, report: &Report, cost: &BenchCpuAndMemoryCost) -> NamedMetrics {
+fn figures(load: &Load, report: &Report, cost: &Cost) -> NamedMetrics {
     let per_second = report.records as f64 / report.seconds;
-    let per_gb = ("broker CPU-s/GB", cost.cpu_seconds_per_gb);
-    match load.rate {
-        _ if load.producers > 1 => vec![
-            ("broker CPU-us/record", cost.cpu_us_per_record),
-            ("records/s", per_second),
-        ],
+    let per_gb = ("broker CPU-s/GB", cost.total.cpu_seconds_per_gb);
+    let mut figures = match load.rate {
+        _ if load.producers > 1 => vec![("records/s", per_second)],
         0 => vec![
             per_gb,
             ("MB/s", per_second * load.record_bytes as f64 / 1e6),
         ],
         _ => vec![per_gb, ("p99, ms", report.latencies_ms[0])],
-    }
+    };
+    let (total, user) = (cost.total.cpu_us_per_record, cost.user_us_per_record);
+    let per_record = CPU_PER_RECORD
+        .into_iter()
+        .zip([total, user, (total - user).max(0.0)]);
+    // The first figure is the CPU time in the unit that suits the load.
+    let at = if load.producers > 1 { 0 } else { figures.len() };
+    figures.splice(at..at, per_record);
+    figures
 }

@@ -5,6 +5,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -23,6 +25,7 @@ import (
 
 type load struct {
 	Server      string
+	Certificate string // If not empty, clients use TLS and trust the certificate in this file.
 	Topic       string
 	Producers   int     // With more than one, each has one record in flight. With none, Records are consumed at Rate.
 	Rate        float64 // Records per second; 0 is the highest rate.
@@ -118,6 +121,7 @@ func main() {
 	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
 		"records":              measured.count,
 		"records_ever":         sent.Load(),
+		"records_consumed":     consumed.Load(),
 		"seconds":              time.Since(measured.begin).Seconds(),
 		"latencies_ms":         []float64{measured.quantileMs(0.99), measured.quantileMs(0.999), measured.quantileMs(1)},
 		"longest_ms_by_second": measured.bySecond,
@@ -136,12 +140,26 @@ func (l load) values() []byte {
 	return values
 }
 
+// client returns a client of the load's server.
+func (l load) client(options ...kgo.Opt) *kgo.Client {
+	options = append(options, kgo.SeedBrokers(l.Server))
+	if l.Certificate != "" {
+		certificate, err := os.ReadFile(l.Certificate)
+		check(err)
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM(certificate)
+		options = append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS13}))
+	}
+	client, err := kgo.NewClient(options...)
+	check(err)
+	return client
+}
+
 // produce returns the number of acknowledged records.
 func (l load) produce(values []byte, start time.Time, measured *latencies) (sent int64) {
 	codecs := map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
-	client, err := kgo.NewClient(kgo.SeedBrokers(l.Server), kgo.DefaultProduceTopic(l.Topic), kgo.RecordDeliveryTimeout(2*time.Minute),
+	client := l.client(kgo.DefaultProduceTopic(l.Topic), kgo.RecordDeliveryTimeout(2*time.Minute),
 		kgo.ProducerLinger(time.Duration(l.LingerMs)*time.Millisecond), kgo.ProducerBatchCompression(codecs[l.Codec]))
-	check(err)
 	now := start
 	for ; l.Records == 0 || sent < l.Records; sent++ {
 		var intended time.Time
@@ -183,8 +201,7 @@ func (l load) due(start time.Time, record int64) time.Time {
 
 // consume reads the topic from its beginning, and ends the program at a gap or after a minute without records.
 func (l load) consume(count *atomic.Int64) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(l.Server), kgo.ConsumeTopics(l.Topic))
-	check(err)
+	client := l.client(kgo.ConsumeTopics(l.Topic))
 	silence := time.AfterFunc(time.Minute, func() { log.Fatal("the consumer gets no records") })
 	start := time.Now()
 	next := map[int32]int64{}

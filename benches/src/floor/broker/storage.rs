@@ -1,0 +1,197 @@
+//! Where the bare broker keeps batches: the newest in one circular buffer, and all in their partitions' files.
+//!
+//! A batch is copied once, into the buffer. Its write and the responses to consumers take it from there.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::path::Path;
+
+use generator::{BenchError, IoErrorContextExt, Result};
+use protocol::batch::BASE_OFFSET_AT;
+
+use super::Options;
+use super::wire::{FileSlice, Responses};
+use super::write_ring::{Write, WriteRing};
+use crate::floor::segments::MinimalBenchServerLog;
+
+pub struct Storage {
+    partitions: Vec<Partition>,
+    memory: Vec<u8>,
+    /// The index in `memory` for the next batch.
+    head: usize,
+    /// How often `head` has returned to 0.
+    lap: u64,
+    batches_appended: u64,
+    unwritten: Vec<UnwrittenBatch>,
+    ring: WriteRing,
+}
+
+/// A batch that `find` has returned, valid until the next write.
+#[derive(Clone, Copy)]
+pub struct FoundBatch {
+    partition: usize,
+    index: usize,
+}
+
+struct Partition {
+    end_offset: i64,
+    /// All batches that retention has kept.
+    batches: VecDeque<Batch>,
+    log: MinimalBenchServerLog,
+}
+
+struct Batch {
+    base_offset: i64,
+    /// In the partition's log.
+    position: u64,
+    lap: u64,
+    /// Its place in memory, until the head passes it in the next lap.
+    at: u32,
+    bytes: u32,
+}
+
+struct UnwrittenBatch {
+    partition: usize,
+    memory: Range<usize>,
+    /// In the active segment.
+    position: u64,
+}
+
+impl Storage {
+    pub fn create(dir: &Path, options: Options) -> Result<Self> {
+        assert!(u32::try_from(options.memory_bytes).is_ok());
+        let create = |index| {
+            Ok(Partition {
+                end_offset: 0,
+                batches: VecDeque::new(),
+                log: MinimalBenchServerLog::create(dir, index, options.retention)?,
+            })
+        };
+        Ok(Self {
+            partitions: (0..options.partitions).map(create).collect::<Result<_>>()?,
+            // Not zeros, so that the page faults happen before the load.
+            memory: vec![1; options.memory_bytes],
+            head: 0,
+            lap: 0,
+            batches_appended: 0,
+            unwritten: Vec::new(),
+            ring: WriteRing::new(),
+        })
+    }
+
+    /// Copies a batch of `records` into memory, and returns the base offset that it gets.
+    pub fn append(&mut self, partition: i32, batch: &[u8], records: u32) -> Result<i64> {
+        let base_offset = self.end_offset(partition)?;
+        if self.head + batch.len() > self.memory.len() {
+            if batch.len() > self.memory.len() {
+                let said = format!("a batch of {} bytes exceeds the memory", batch.len());
+                return Err(BenchError::Unusable(said));
+            }
+            // The next lap would overwrite them.
+            self.write_appended()?;
+            (self.head, self.lap) = (0, self.lap + 1);
+        }
+        let memory = self.head..self.head + batch.len();
+        let copy = &mut self.memory[memory.clone()];
+        copy.copy_from_slice(batch);
+        copy[BASE_OFFSET_AT..][..8].copy_from_slice(&base_offset.to_be_bytes());
+        let state = &mut self.partitions[partition as usize];
+        state.end_offset += i64::from(records);
+        state.batches.push_back(Batch {
+            base_offset,
+            position: state.log.end_position(),
+            lap: self.lap,
+            at: memory.start as u32,
+            bytes: batch.len() as u32,
+        });
+        self.head = memory.end;
+        self.batches_appended += 1;
+        self.unwritten.push(UnwrittenBatch {
+            partition: partition as usize,
+            memory,
+            position: state.log.reserve(batch.len()),
+        });
+        Ok(base_offset)
+    }
+
+    /// Writes each appended batch to its partition's file, and waits for that.
+    pub fn write_appended(&mut self) -> Result<()> {
+        let writes = self.unwritten.iter().map(|batch| Write {
+            file: self.partitions[batch.partition].log.active(),
+            bytes: &self.memory[batch.memory.clone()],
+            position: batch.position,
+        });
+        if let Err(error) = self.ring.write_all(writes) {
+            return Err(error).context("writing batches");
+        }
+        for batch in self.unwritten.drain(..) {
+            let Partition { batches, log, .. } = &mut self.partitions[batch.partition];
+            if log.is_full() {
+                log.roll_and_delete()?;
+                let deleted = batches.partition_point(|it| it.position < log.start_position());
+                batches.drain(..deleted);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds `first` and the batches after it to a response, up to `bytes_max` unless `first` alone is larger.
+    pub fn read(&mut self, first: FoundBatch, bytes_max: usize, out: &mut Responses) -> Result<()> {
+        let Partition { batches, log, .. } = &mut self.partitions[first.partition];
+        let (start, batches) = (&batches[first.index], batches.range(first.index..));
+        let end = |batch: &Batch| batch.position + u64::from(batch.bytes);
+        let limit = end(start).max(start.position + bytes_max as u64);
+        let is_in_memory =
+            start.lap == self.lap || (start.lap + 1 == self.lap && start.at as usize >= self.head);
+        if is_in_memory {
+            for batch in batches.take_while(|it| end(it) <= limit) {
+                out.put(&self.memory[batch.at as usize..][..batch.bytes as usize]);
+            }
+            return Ok(());
+        }
+        let (file, segment) = log.open_segment(start.position)?;
+        let ends = batches.map(end);
+        let last_end = ends.take_while(|it| *it <= limit.min(segment.end)).last();
+        out.put_slice(FileSlice {
+            file,
+            position: start.position - segment.start,
+            bytes: (last_end.expect("the first batch fits") - start.position) as usize,
+        });
+        Ok(())
+    }
+
+    /// The batch with an offset; `None` if the log does not have it.
+    pub fn find(&self, partition: i32, offset: i64) -> Option<FoundBatch> {
+        let partition = partition as usize;
+        let state = self.partitions.get(partition)?;
+        if offset >= state.end_offset {
+            return None;
+        }
+        let after = match state.batches.back()?.base_offset <= offset {
+            true => state.batches.len(),
+            false => state.batches.partition_point(|it| it.base_offset <= offset),
+        };
+        let index = after.checked_sub(1)?;
+        Some(FoundBatch { partition, index })
+    }
+
+    /// Fails if the partition does not exist.
+    pub fn end_offset(&self, partition: i32) -> Result<i64> {
+        let unknown = || BenchError::Unusable(format!("partition {partition} does not exist"));
+        let state = self.partitions.get(partition as usize);
+        Ok(state.ok_or_else(unknown)?.end_offset)
+    }
+
+    /// The offsets that each partition has.
+    pub fn offsets(&self) -> impl Iterator<Item = Range<i64>> {
+        self.partitions.iter().map(|it| {
+            let first = it.batches.front();
+            first.map_or(it.end_offset, |first| first.base_offset)..it.end_offset
+        })
+    }
+
+    /// The number of batches since the start, in all partitions.
+    pub fn batches_appended(&self) -> u64 {
+        self.batches_appended
+    }
+}
