@@ -16,14 +16,15 @@ pub(crate) mod error;
 pub(crate) mod fault;
 mod repairs;
 pub mod reserves;
+mod ring_write;
 mod syncs;
 
 pub(crate) use repairs::{copy_access, exchange, hard_link, open_uncached};
+pub(crate) use ring_write::{RingWrite, write_in_ring};
 pub(crate) use syncs::{sync_all, sync_data, sync_data_in_ring, sync_file_system};
 
 use crate::disk::error::{DiskError, path_of};
 use crate::disk::reserves::retry;
-use bytes::Bytes;
 use ring::MappedFile;
 use ring::buffer::PooledBuffer;
 use rustix::fs::{AtFlags, CWD, FallocateFlags, Mode, OFlags};
@@ -304,24 +305,6 @@ pub(crate) fn write_copy_at(file: &File, bytes: &[u8], position: u64) -> io::Res
         .map_err(DiskError::of("write", file))?;
     file.write_all_at(bytes, position)
         .map_err(DiskError::of("write", file))
-}
-
-/// Writes all of `pieces` consecutively, starting at a position, on the ring.
-#[track_caller]
-pub(crate) fn write_in_ring(
-    file: &ring::file::File,
-    pieces: Vec<Bytes>,
-    position: u64,
-) -> impl Future<Output = io::Result<()>> {
-    #[cfg(test)]
-    let injected = fault::before_write(Location::caller(), file, &pieces, position);
-    async move {
-        #[cfg(test)]
-        injected.map_err(DiskError::of("write", file))?;
-        file.write_vectored_all_at(pieces, position)
-            .await
-            .map_err(DiskError::of("write", file))
-    }
 }
 
 #[track_caller]

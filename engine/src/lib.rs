@@ -9,7 +9,7 @@
 //! - An append: `append` (types) → `append/check_batches_and_enqueue` (first checks) → `append/validate_and_convert` (only if
 //!   records must be checked or encoded again) → `append/assign_offsets_and_plan_write` (sequence numbers, offsets,
 //!   one write of everything queued) → `append/write` (and `roll`) → `append/finish`.
-//! - A read: `read` → `read/recent_batches`, or an index (`index/active`, `index/mapped`) and
+//! - A read: `read/tail`, or `read` → `read/recent_batches`, or an index (`index/active`, `index/mapped`) and
 //!   `read/search` → `read/log_slice`.
 //! - A start: `directory` → `open/load` → `open/leftover_files`, `select_segments_to_recover`, `recover_one_segment`,
 //!   `producers/load`.
@@ -45,10 +45,11 @@ mod truncate;
 pub mod verify;
 
 pub use append::check_batches_and_enqueue::{AppendCheckOutcome, QueuedAppend};
+pub use append::copies::{expire_copies, free_written_copies};
 pub use append::finish::CompletedAppend;
 pub use append::flush::{LogFlushResult, LogFlushScope, PlannedLogFlush};
 pub use append::validate_and_convert::UnvalidatedAppend;
-pub use append::write::{LogWriteResult, PlannedLogWrite};
+pub use append::write::{LogWriteResult, PlannedLogWrite, RunningLogWrite};
 pub use close::ClosedLogCheckpoint;
 pub use directory::contents::{
     LogDirectoryContentsSummary, MetadataLogPresenceOnDisk, identity_file,
@@ -78,6 +79,7 @@ pub use read::log_slice::LogSlice;
 pub use read::offset_lookup::{ListOffsetsQuery, ReadyOrPendingOffsetLookup, TimestampAndOffset};
 pub use read::segment_offsets::SegmentListView;
 pub use read::slice_batches::SliceBatch;
+pub use read::tail::TailSlice;
 pub use read::{LogReadError, LogReadRange, PendingLogRead, ReadyOrPendingLogRead};
 pub use retention::{ExpiredSegmentRange, PlannedLogRetentionCheck, SegmentsPendingDeletion};
 pub use segment::open_files::set_open_segments_max;

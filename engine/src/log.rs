@@ -58,9 +58,7 @@ pub struct Log {
     pub(crate) producers: ProducerStateTable,
     pub(crate) snapshots: ProducerSnapshotFileOffsets,
     pub(crate) queue: AppendQueue,
-    pub(crate) in_flight: Option<InFlightLogWriteState>,
-    /// The last write's buffers, for reuse.
-    pub(crate) spare: InFlightLogWriteState,
+    pub(crate) in_flight: Option<Box<InFlightLogWriteState>>,
     pub(crate) write_rate: WriteRate,
     pub(crate) next_segment: Option<NextSegment>,
     pub(crate) flush: UnflushedLogFiles,
@@ -104,17 +102,21 @@ impl Log {
     /// Checks an append and queues it for the next write. May take long if records must be checked
     /// or encoded again.
     pub fn enqueue(&mut self, append: AppendRequest) -> Result<(), AppendError> {
-        let append = match self.check(append)? {
+        let append = match self.check(append, None)? {
             AppendCheckOutcome::Ready(append) => append,
             AppendCheckOutcome::Unprepared(preparation) => preparation.run(None)?,
         };
         self.enqueue_checked(append)
     }
 
-    /// The first half of [`Log::enqueue`], which never takes long.
-    pub fn check(&self, append: AppendRequest) -> Result<AppendCheckOutcome, AppendError> {
+    /// The first half of [`Log::enqueue`], which never takes long. See [`crate::UnvalidatedAppend::run`] for `now`.
+    pub fn check(
+        &self,
+        append: AppendRequest,
+        now: Option<TimestampMs>,
+    ) -> Result<AppendCheckOutcome, AppendError> {
         self.require_online()?;
-        QueuedAppend::check(append, &self.config)
+        QueuedAppend::check(append, &self.config, now)
     }
 
     /// The second half of [`Log::enqueue`].
@@ -285,6 +287,11 @@ impl Log {
     #[cfg(test)]
     pub(crate) fn queued_bytes(&self) -> usize {
         self.queue.bytes()
+    }
+
+    /// Whether appends wait for a write.
+    pub fn has_queued(&self) -> bool {
+        !self.queue.is_empty()
     }
 
     /// Whether a write is in flight.

@@ -14,7 +14,7 @@ pub(crate) mod recent_batches;
 mod search;
 pub(crate) mod segment_offsets;
 pub(crate) mod slice_batches;
-pub(crate) mod tail_cache;
+pub(crate) mod tail;
 
 use crate::disk;
 use crate::index::entry::{IndexedPositionWithOffsetBounds, floor, relative_to_search};
@@ -34,6 +34,7 @@ use protocol::ids::{Offset, Position};
 use ring::file::File;
 use ring::{DiskCallKind, MountedFileSystem};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -127,6 +128,13 @@ struct ActiveSegmentReadView {
     boundary: Option<Position>,
 }
 
+/// The place of a read in the active segment, found among `recent_batches`.
+struct RecentSlice {
+    bytes: Range<Position>,
+    first_batch_bytes: u32,
+    available_bytes: u32,
+}
+
 /// One segment during a read.
 struct SegmentReadView {
     base: Offset,
@@ -164,7 +172,10 @@ impl Log {
             let file = self.segments.active.file.shared().clone();
             return Ok(ReadyOrPendingLogRead::Ready(LogSlice::empty(file)));
         }
-        if let Some(slice) = self.read_tail(&from).or_else(|| self.continue_read(&from)) {
+        if let Some(slice) = self
+            .read_recent(&from)
+            .or_else(|| self.continue_read(&from))
+        {
             return Ok(ReadyOrPendingLogRead::Ready(slice));
         }
         Ok(ReadyOrPendingLogRead::Pending(Box::new(
@@ -172,28 +183,35 @@ impl Log {
         )))
     }
 
-    fn read_tail(&self, from: &LogReadRange) -> Option<LogSlice> {
+    fn read_recent(&self, from: &LogReadRange) -> Option<LogSlice> {
+        let found = self.find_recent(from)?;
+        Some(LogSlice {
+            file: self.segments.active.file.shared().clone(),
+            position: found.bytes.start.0.into(),
+            len: found.bytes.end - found.bytes.start,
+            first_batch_bytes: found.first_batch_bytes,
+            available_bytes: found.available_bytes,
+            segment_end: self.log_end,
+        })
+    }
+
+    fn find_recent(&self, from: &LogReadRange) -> Option<RecentSlice> {
         let active = &self.segments.active;
-        let first = active.tail.batch_with(from.offset)?;
-        let limit = match active.tail.batch_with(from.upper_bound) {
-            Some(bound) if from.upper_bound < self.log_end => bound.position,
-            _ => active.file.end(),
-        };
+        let first = active.recent.batch_with(from.offset)?;
+        let bound = (from.upper_bound < self.log_end).then_some(from.upper_bound);
+        let bound = bound.and_then(|it| active.recent.batch_with(it));
+        let limit = bound.map_or(active.file.end(), |it| it.position);
         let available_bytes = limit.0.saturating_sub(first.position.0);
-        let bytes = wanted_bytes(from, first.bytes, available_bytes);
-        let mut slice = LogSlice {
-            file: active.file.shared().clone(),
-            position: u64::from(first.position.0),
-            len: bytes,
+        let mut end = first.position + wanted_bytes(from, first.bytes, available_bytes);
+        if end < limit {
+            let boundary = active.recent.boundary_before(end);
+            end = boundary.filter(|it| *it > first.position).unwrap_or(end);
+        }
+        Some(RecentSlice {
+            bytes: first.position..end,
             first_batch_bytes: first.bytes,
             available_bytes,
-            segment_end: self.log_end,
-        };
-        let boundary = active.tail.boundary_before(first.position + bytes);
-        if let Some(boundary) = boundary.filter(|b| *b > first.position) {
-            slice.len = boundary - first.position;
-        }
-        Some(slice)
+        })
     }
 
     /// Continues where an earlier read ended, if the upper bound is not in this segment.

@@ -24,7 +24,7 @@ mod retention;
 mod scenarios;
 mod space_ahead;
 mod standalone_tail;
-mod tail_cache;
+mod tail;
 mod tiered;
 mod truncate;
 mod world;
@@ -234,7 +234,11 @@ pub(crate) fn read_bytes(log: &Log, offset: Offset, bytes_max: u32) -> Vec<u8> {
 pub(crate) fn read(log: &Log, from: LogReadRange) -> Vec<u8> {
     let slice = run(log.read(from).unwrap().run()).unwrap();
     let bytes = run(slice.bytes()).unwrap().to_vec();
-    assert!(log.cached_copy(&slice).is_none_or(|copy| copy == bytes));
+    if let Some(tail) = log.read_tail(&from) {
+        let sizes = (tail.first_batch_bytes, tail.available_bytes);
+        assert_eq!(sizes, (slice.first_batch_bytes, slice.available_bytes));
+        assert_eq!(Vec::from_iter(tail.into_pieces()).concat(), bytes);
+    }
     bytes
 }
 

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use broker::connection::registry::ConnectionRegistry;
+use broker::fetch::Fetches;
 use broker::shard::Shard;
 use broker::shard::messaging::{ShardRequest, ShardResponseSender};
 use broker::shard_requests::fetch_wakeups::FetchWakeups;
@@ -60,6 +61,7 @@ async fn drain_shard(shard: &Rc<Shard>) {
     let connections = ConnectionRegistry::of(shard);
     shard.stop();
     shard.service::<FetchWakeups>().end();
+    Fetches::of(shard).end();
     coordination::end_all(shard);
     let deadline = ring::timer::now() + RESPONSE_WITHIN;
     while !connections.is_empty() && ring::timer::now() < deadline {

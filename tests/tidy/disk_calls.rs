@@ -9,6 +9,7 @@ const LAYER: &[&str] = &[
     "engine/src/disk/error.rs",
     "engine/src/disk/fault.rs",
     "engine/src/disk/repairs.rs",
+    "engine/src/disk/ring_write.rs",
     "engine/src/disk/syncs.rs",
 ];
 

@@ -93,7 +93,8 @@ async fn write(file: File, appends: Rc<IoUringBenchServerWriteQueue>) {
         let count = appends.queue.borrow().len();
         let pieces = appends.queue.replace(Vec::with_capacity(count));
         let bytes: usize = pieces.iter().map(Bytes::len).sum();
-        file.write_vectored_all_at(pieces, position)
+        file.clone()
+            .write_vectored_all_at(pieces, position)
             .await
             .expect("the disk has room");
         position += bytes as u64;

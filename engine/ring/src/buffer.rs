@@ -59,6 +59,7 @@ impl PooledBuffer {
     ///
     /// # Panics
     /// If there is less spare capacity.
+    #[inline]
     pub fn advance(&mut self, bytes: usize) {
         let spare = self.spare_bytes();
         assert!(bytes <= spare, "advanced by {bytes} of {spare}");
@@ -101,6 +102,7 @@ impl PooledBuffer {
     }
 
     /// Grows to the next size if the buffer is full. Space of consumed bytes is reused first.
+    #[inline]
     pub fn make_room(&mut self) {
         if self.spare_bytes() == 0 {
             self.reserve(1);
@@ -136,6 +138,7 @@ impl PooledBuffer {
     }
 
     /// The memory behind the contents. Initialised, but with data of earlier uses.
+    #[inline]
     pub fn spare_mut(&mut self) -> &mut [u8] {
         match &mut self.0 {
             Some(block) => &mut block.memory.bytes_mut()[block.filled..],
@@ -144,6 +147,7 @@ impl PooledBuffer {
     }
 
     /// Bytes that fit without growing.
+    #[inline]
     pub fn spare_bytes(&self) -> usize {
         self.0
             .as_ref()
@@ -151,6 +155,7 @@ impl PooledBuffer {
     }
 
     /// Bytes of memory behind this buffer.
+    #[inline]
     pub fn capacity(&self) -> usize {
         self.0.as_ref().map_or(0, |block| block.memory.len())
     }
@@ -183,6 +188,7 @@ impl PooledBuffer {
     }
 
     /// Pointer and length of the spare capacity, for the kernel.
+    #[inline]
     pub(crate) fn spare_pointer(&mut self) -> (*mut u8, u32) {
         let spare = self.spare_mut();
         (
@@ -195,6 +201,7 @@ impl PooledBuffer {
 impl Deref for PooledBuffer {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         match &self.0 {
             Some(block) => &block.memory.bytes()[block.start..block.filled],
@@ -219,6 +226,7 @@ impl std::fmt::Debug for PooledBuffer {
 }
 
 impl Drop for PooledBuffer {
+    #[inline]
     fn drop(&mut self) {
         if let Some(block) = self.0.take() {
             pool::give_back(block);

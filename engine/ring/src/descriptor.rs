@@ -44,10 +44,12 @@ impl SharedFd {
         }))
     }
 
+    #[inline]
     pub(crate) fn raw(&self) -> RawFd {
         self.owned().as_raw_fd()
     }
 
+    #[inline]
     pub(crate) fn disk(&self) -> Option<MountedFileSystem> {
         self.0.disk
     }
@@ -73,6 +75,7 @@ impl SharedFd {
         std::ptr::eq(Arc::as_ptr(&self.0), name.as_ptr())
     }
 
+    #[inline]
     pub(crate) fn owned(&self) -> &OwnedFd {
         self.0.fd.as_ref().expect("open until it is dropped")
     }

@@ -36,12 +36,16 @@ impl LocalNotify {
     }
 
     /// Ends all current waits, or the next one.
+    #[inline]
     pub fn notify(&self) {
-        let mut waiting = std::mem::take(&mut *self.waiting.borrow_mut());
-        if waiting.is_empty() {
-            self.remembered.set(true);
-            return;
+        if self.waiting.borrow().is_empty() {
+            return self.remembered.set(true);
         }
+        self.wake_waiting();
+    }
+
+    fn wake_waiting(&self) {
+        let mut waiting = self.waiting.take();
         self.count.set(self.count.get() + 1);
         waiting.drain(..).for_each(|waiting| waiting.waker.wake());
         // Reuse the list, unless a woken task already waits again.
@@ -52,6 +56,7 @@ impl LocalNotify {
     }
 
     /// Waits for the next notification.
+    #[inline]
     pub fn wait(&self) -> NotifyFuture<'_> {
         NotifyFuture {
             event: self,
@@ -71,6 +76,7 @@ pub struct NotifyFuture<'a> {
 impl Future for NotifyFuture<'_> {
     type Output = ();
 
+    #[inline]
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let event = self.event;
         let Some((number, count)) = self.registered else {
@@ -99,6 +105,7 @@ impl Future for NotifyFuture<'_> {
 }
 
 impl Drop for NotifyFuture<'_> {
+    #[inline]
     fn drop(&mut self) {
         if let Some((number, _)) = self.registered {
             self.event

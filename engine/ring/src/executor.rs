@@ -66,6 +66,7 @@ pub(crate) struct RuntimeState {
     pub(crate) activity: RuntimeBusyTimeTracker,
     notifier: &'static RuntimeNotifier,
     tasks: RefCell<AsyncTaskSlab>,
+    tasks_spawned: Cell<u64>,
     ready: RefCell<VecDeque<u32>>,
     main_ready: Cell<bool>,
     end_of_turn: RefCell<Vec<Waker>>,
@@ -114,6 +115,7 @@ impl Runtime {
                 activity: RuntimeBusyTimeTracker::new(options.heartbeat, options.on_turn),
                 notifier,
                 tasks: RefCell::default(),
+                tasks_spawned: Cell::new(0),
                 ready: RefCell::default(),
                 main_ready: Cell::new(false),
                 end_of_turn: RefCell::default(),
@@ -186,9 +188,15 @@ pub fn spawn(future: impl Future<Output = ()> + 'static) {
     spawn_boxed(Box::pin(future));
 }
 
+/// The number of tasks that were spawned on this thread's runtime.
+pub fn tasks_spawned() -> u64 {
+    with_core(|core| core.tasks_spawned.get())
+}
+
 /// Not generic, so that it is compiled once.
 fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()>>>) {
     with_core(|core| {
+        core.tasks_spawned.update(|count| count + 1);
         let slot = core.tasks.borrow_mut().insert(task);
         core.ready.borrow_mut().push_back(slot);
     });

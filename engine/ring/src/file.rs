@@ -21,6 +21,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 pub use crate::file_system::{RingOrInlineWriteMode, prefer_inline_writes};
+pub use crate::write::FileWrite;
 
 /// Bytes per read in [`File::load_into_cache`], and number of concurrent reads.
 const LOAD_BYTES: u64 = 256 << 10;
@@ -71,6 +72,7 @@ impl File {
     }
 
     /// The file system that contains the file.
+    #[inline]
     pub fn disk(&self) -> MountedFileSystem {
         self.descriptor.disk().expect("a file has a disk")
     }

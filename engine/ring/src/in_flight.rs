@@ -7,6 +7,7 @@
 use crate::buffer::PooledBuffer;
 use crate::descriptor::SharedFd;
 use bytes::{Buf, Bytes};
+use std::cell::RefCell;
 use std::os::fd::FromRawFd;
 use std::task::Waker;
 
@@ -58,17 +59,44 @@ pub(crate) struct VectoredBuffers {
 /// `IOV_MAX` of Linux: pieces in one system call.
 const VECTORS_MAX: usize = 1024;
 
+/// The number of unused lists that a thread keeps: enough for the writes of a busy turn.
+const SPARE_LISTS_MAX: usize = 1024;
+/// A list with room for more pieces is not kept.
+const SPARE_PIECES_MAX: usize = 4;
+
+thread_local! {
+    #[allow(clippy::vec_box, reason = "the kernel gets their addresses")]
+    static SPARE: RefCell<Vec<Box<VectoredBuffers>>> = const { RefCell::new(Vec::new()) };
+}
+
 impl VectoredBuffers {
     pub(crate) fn new(pieces: Vec<Bytes>) -> Box<Self> {
-        // SAFETY: a msghdr is plain data for which all zeroes means: no name, no vectors.
-        let header = unsafe { std::mem::zeroed() };
-        let vectors = Vec::with_capacity(pieces.len().min(VECTORS_MAX));
         Box::new(Self {
+            vectors: Vec::with_capacity(pieces.len().min(VECTORS_MAX)),
             pieces,
             next: 0,
-            vectors,
-            header,
+            // SAFETY: a msghdr is plain data for which all zeroes means: no name, no vectors.
+            header: unsafe { std::mem::zeroed() },
         })
+    }
+
+    /// The same in a list that [`Self::recycle`] has kept.
+    pub(crate) fn reuse(pieces: impl IntoIterator<Item = Bytes>) -> Box<Self> {
+        let spare = SPARE.with_borrow_mut(Vec::pop);
+        let mut this = spare.unwrap_or_else(|| Self::new(Vec::new()));
+        this.pieces.extend(pieces);
+        this
+    }
+
+    /// Drops the pieces, and keeps the list for the thread's next call.
+    pub(crate) fn recycle(mut self: Box<Self>) {
+        self.pieces.clear();
+        self.next = 0;
+        SPARE.with_borrow_mut(|spare| {
+            if self.pieces.capacity() <= SPARE_PIECES_MAX && spare.len() < SPARE_LISTS_MAX {
+                spare.push(self);
+            }
+        });
     }
 
     /// Points the vectors and the header at the remaining data, up to `bytes_max` and the limit of

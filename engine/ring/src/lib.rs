@@ -57,7 +57,9 @@ mod write;
 pub use activity::{RuntimeBusyTime, RuntimeHeartbeat, busy_time};
 pub use allocator::CachingAllocator;
 pub use disk::{DiskCallKind, DiskWriteStallTrackingGuard, MountedFileSystem};
-pub use executor::{Runtime, RuntimeOptions, spawn, yield_now, yield_to_end_of_turn};
+pub use executor::{
+    Runtime, RuntimeOptions, spawn, tasks_spawned, yield_now, yield_to_end_of_turn,
+};
 pub use file_map::MappedFile;
 pub use io_interface::KernelIoInterfaceKind;
 pub use offload::{

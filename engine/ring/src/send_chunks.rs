@@ -57,7 +57,7 @@ impl TcpStream {
         if let [BytesOrFileSliceToSend::Bytes(bytes)] = &mut pieces[..] {
             return self.send(std::mem::take(bytes)).await;
         }
-        let mut run = Vec::new();
+        let mut run = Vec::with_capacity(pieces.len());
         for piece in pieces {
             match piece {
                 BytesOrFileSliceToSend::Bytes(bytes) => run.push(bytes),

@@ -101,7 +101,7 @@ impl UringTaskWorkMode {
 }
 
 /// The operations that `ring` uses; each has been in every kernel since 5.6.
-const OPERATIONS: [(u8, &str); 11] = [
+const OPERATIONS: [(u8, &str); 12] = [
     (opcode::Accept::CODE, "IORING_OP_ACCEPT"),
     (opcode::AsyncCancel::CODE, "IORING_OP_ASYNC_CANCEL"),
     (opcode::Connect::CODE, "IORING_OP_CONNECT"),
@@ -112,6 +112,7 @@ const OPERATIONS: [(u8, &str); 11] = [
     (opcode::Read::CODE, "IORING_OP_READ"),
     (opcode::Recv::CODE, "IORING_OP_RECV"),
     (opcode::SyncFileRange::CODE, "IORING_OP_SYNC_FILE_RANGE"),
+    (opcode::Write::CODE, "IORING_OP_WRITE"),
     (opcode::Writev::CODE, "IORING_OP_WRITEV"),
 ];
 

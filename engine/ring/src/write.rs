@@ -6,12 +6,13 @@
 //! otherwise only the writer of that file waits.
 
 use crate::driver::{IoOperationFuture, Syscall};
-use crate::executor::yield_now;
 use crate::file::{File, RingOrInlineWriteMode, position_for_call};
 use crate::in_flight::{IoOperationResources, VectoredBuffers};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 /// Maximum size of one write call in Linux.
@@ -29,45 +30,44 @@ thread_local! {
     static RING_UNTIL: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
+/// A write of all its pieces. Dropping it before its end leaves an unknown part of them written.
+#[must_use]
+pub struct FileWrite {
+    file: File,
+    /// Where the rest goes.
+    position: u64,
+    /// `None` after the end.
+    state: Option<WriteState>,
+}
+
+enum WriteState {
+    InRing(IoOperationFuture),
+    /// The next poll continues.
+    Paused(Box<VectoredBuffers>),
+}
+
 impl File {
-    /// Writes all `pieces` consecutively, starting at `position`. After an error, an unknown part
+    /// Begins to write all `pieces` consecutively, starting at `position`. After an error, an unknown part
     /// of them was written.
-    pub async fn write_vectored_all_at(
-        &self,
-        pieces: Vec<Bytes>,
-        mut position: u64,
-    ) -> io::Result<()> {
-        let mut gather = VectoredBuffers::new(pieces);
-        while !gather.is_done() {
-            let written;
-            if self.write_path == RingOrInlineWriteMode::Inline && may_write_inline() {
-                written = self.write_inline(&mut gather, position);
-            } else {
-                (written, gather) = self.write_in_ring(gather, position).await;
-            }
-            match written {
-                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(bytes) => {
-                    gather.advance(bytes);
-                    position += bytes as u64;
-                }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                // The kernel cancels a whole chain if it cannot accept one of its operations.
-                Err(error) if error.raw_os_error() == Some(libc::ECANCELED) => {}
-                Err(error) => return Err(error),
-            }
-            if !gather.is_done() {
-                yield_now().await;
-            }
+    ///
+    /// A write through the ring is submitted at the end of this turn even if it is not polled, and allocates nothing.
+    pub fn write_vectored_all_at(
+        self,
+        pieces: impl IntoIterator<Item = Bytes>,
+        position: u64,
+    ) -> FileWrite {
+        let gather = VectoredBuffers::reuse(pieces);
+        FileWrite {
+            state: Some(self.begin_write(gather, position)),
+            file: self,
+            position,
         }
-        Ok(())
     }
 
-    async fn write_in_ring(
-        &self,
-        mut gather: Box<VectoredBuffers>,
-        position: u64,
-    ) -> (io::Result<usize>, Box<VectoredBuffers>) {
+    fn begin_write(&self, mut gather: Box<VectoredBuffers>, position: u64) -> WriteState {
+        if gather.is_done() || self.writes_inline() {
+            return WriteState::Paused(gather);
+        }
         let (vectors, count) = gather.prepare(BYTES_PER_CALL_MAX);
         let write = Syscall::Write {
             vectors,
@@ -76,12 +76,11 @@ impl File {
         };
         let held = IoOperationResources::Gather(self.descriptor.clone(), gather);
         // SAFETY: vectors and pieces are on the heap behind the gather that is held.
-        let done = unsafe { IoOperationFuture::start(write, held) }.await;
-        let written = done.result().map(|bytes| bytes as usize);
-        let IoOperationResources::Gather(_, gather) = done.held else {
-            unreachable!("a vectored write")
-        };
-        (written, gather)
+        WriteState::InRing(unsafe { IoOperationFuture::start(write, held) })
+    }
+
+    fn writes_inline(&self) -> bool {
+        self.write_path == RingOrInlineWriteMode::Inline && may_write_inline()
     }
 
     fn write_inline(&self, gather: &mut VectoredBuffers, position: u64) -> io::Result<usize> {
@@ -96,6 +95,68 @@ impl File {
             RING_UNTIL.set(Some(began + took + RING_TIME));
         }
         result
+    }
+}
+
+impl FileWrite {
+    /// The file that is written.
+    #[inline]
+    pub fn file(&self) -> &File {
+        &self.file
+    }
+
+    /// Completes one call, and returns its result with what is left.
+    fn poll_call(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<(io::Result<usize>, Box<VectoredBuffers>)> {
+        let mut state = self.state.take().expect("polled after the end");
+        if let WriteState::Paused(gather) = state {
+            state = self.file.begin_write(gather, self.position);
+        }
+        let mut call = match state {
+            WriteState::InRing(call) => call,
+            WriteState::Paused(gather) if gather.is_done() => return Poll::Ready((Ok(0), gather)),
+            WriteState::Paused(mut gather) => {
+                return Poll::Ready((self.file.write_inline(&mut gather, self.position), gather));
+            }
+        };
+        let Poll::Ready(done) = Pin::new(&mut call).poll(cx) else {
+            self.state = Some(WriteState::InRing(call));
+            return Poll::Pending;
+        };
+        let written = done.result().map(|bytes| bytes as usize);
+        let IoOperationResources::Gather(_, gather) = done.held else {
+            unreachable!("a vectored write")
+        };
+        Poll::Ready((written, gather))
+    }
+}
+
+impl Future for FileWrite {
+    type Output = io::Result<()>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let (written, mut gather) = ready!(self.poll_call(cx));
+        match written {
+            Ok(0) if !gather.is_done() => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+            Ok(bytes) => {
+                gather.advance(bytes);
+                self.position += bytes as u64;
+            }
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            // The kernel cancels a whole chain if it cannot accept one of its operations.
+            Err(error) if error.raw_os_error() == Some(libc::ECANCELED) => {}
+            Err(error) => return Poll::Ready(Err(error)),
+        }
+        if gather.is_done() {
+            gather.recycle();
+            return Poll::Ready(Ok(()));
+        }
+        // Other tasks run first.
+        self.state = Some(WriteState::Paused(gather));
+        cx.waker().wake_by_ref();
+        Poll::Pending
     }
 }
 
@@ -132,6 +193,7 @@ mod tests {
                     RING_UNTIL.set(ring_until);
                     let pieces = vec![Bytes::from_static(b"on"), Bytes::from_static(b"e")];
                     written
+                        .clone()
                         .write_vectored_all_at(pieces, position)
                         .await
                         .expect("room");

@@ -77,7 +77,10 @@ async fn serve(stream: TcpStream, file: File) {
         }
         let message = buffer.split_frozen(MESSAGE_BYTES);
         let pieces = vec![message.slice(..100), message.slice(100..)];
-        file.write_vectored_all_at(pieces, position).await.unwrap();
+        file.clone()
+            .write_vectored_all_at(pieces, position)
+            .await
+            .unwrap();
         let (read, from_file) = file
             .read_exact_at(PooledBuffer::new(), MESSAGE_BYTES / 2, position)
             .await;

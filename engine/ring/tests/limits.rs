@@ -69,7 +69,11 @@ fn a_full_disk_is_reported() {
         for write_path in [RingOrInlineWriteMode::Ring, RingOrInlineWriteMode::Inline] {
             let file = full.clone().with_write_path(write_path);
             let pieces = vec![Bytes::from_static(b"more"), Bytes::from_static(b"data")];
-            let error = file.write_vectored_all_at(pieces, 0).await.unwrap_err();
+            let error = file
+                .clone()
+                .write_vectored_all_at(pieces, 0)
+                .await
+                .unwrap_err();
             assert_eq!(error.raw_os_error(), Some(libc::ENOSPC));
             assert_eq!(error.kind(), io::ErrorKind::StorageFull);
         }
@@ -84,10 +88,12 @@ fn writing_to_a_read_only_file_fails() {
         for write_path in [RingOrInlineWriteMode::Ring, RingOrInlineWriteMode::Inline] {
             let file = read_only.clone().with_write_path(write_path);
             let error = file
+                .clone()
                 .write_vectored_all_at(vec![Bytes::from_static(b"x")], 0)
                 .await;
             assert_eq!(error.unwrap_err().raw_os_error(), Some(libc::EBADF));
-            file.write_vectored_all_at(vec![Bytes::new()], 0)
+            file.clone()
+                .write_vectored_all_at(vec![Bytes::new()], 0)
                 .await
                 .unwrap();
         }

@@ -200,7 +200,10 @@ fn files_work_with_both_write_paths() {
                 .map(|i| Bytes::from(pattern(i % 50, i as u8)))
                 .collect();
             let expected: Vec<_> = pieces.iter().flatten().copied().collect();
-            file.write_vectored_all_at(pieces, 10).await.unwrap();
+            file.clone()
+                .write_vectored_all_at(pieces, 10)
+                .await
+                .unwrap();
             file.fdatasync().await.unwrap();
             assert_eq!(file.len().unwrap(), 10 + expected.len() as u64);
             let (read, buffer) = file

@@ -8,6 +8,7 @@
 use crate::append::check_batches_and_enqueue::{
     QueuedAppend, QueuedLogAppendBatch, TimestampCheck,
 };
+use crate::append::finish::CompletedAppend;
 use crate::append::write::PlannedLogWrite;
 use crate::append::write_buffers::LogWriteBuffers;
 use crate::append::{AppendError, AppendOrigin, LogAppendInfo};
@@ -25,12 +26,24 @@ use crate::producers::entry::{
 use crate::segment::active::{SegmentRollAgeState, WrittenBatchMetadata};
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
+use std::cell::RefCell;
+
+/// The number of unused states that a thread keeps: enough for the writes of a busy turn.
+const SPARE_STATES_MAX: usize = 1024;
+/// About the number of batches that they may have room for.
+const SPARE_BATCHES_MAX: usize = 4 * SPARE_STATES_MAX;
+
+thread_local! {
+    /// All logs of a thread use these in turn, so they are in its cache.
+    #[allow(clippy::vec_box, reason = "a log holds one during its write")]
+    static SPARE: RefCell<Vec<Box<InFlightLogWriteState>>> = const { RefCell::new(Vec::new()) };
+}
 
 /// What `finish` needs to know of the write in flight.
 #[derive(Debug, Default)]
 pub(crate) struct InFlightLogWriteState {
     /// The result of each append if the write succeeds.
-    pub(crate) outcomes: Vec<(u64, Result<LogAppendInfo, AppendError>)>,
+    pub(crate) outcomes: Vec<CompletedAppend>,
     pub(crate) batches: Vec<WrittenBatchMetadata>,
     /// The log end when the write was started.
     pub(crate) first_offset: Offset,
@@ -52,7 +65,7 @@ pub(crate) struct InFlightLogWriteState {
 /// The write under construction.
 struct LogWriteBuilder<'a> {
     log: &'a mut Log,
-    in_flight: InFlightLogWriteState,
+    in_flight: Box<InFlightLogWriteState>,
     pieces: LogWriteBuffers,
     target: PlannedEnd,
 }
@@ -77,35 +90,44 @@ impl Log {
         if self.in_flight.is_some() || self.queue.is_empty() {
             return None;
         }
-        let mut in_flight = std::mem::take(&mut self.spare);
-        in_flight.reset(self.log_end, now);
+        let in_flight = InFlightLogWriteState::begin(self.log_end, now);
         let target = PlannedEnd::of(self);
-        let copied = self.queue.copied_bytes();
+        let mut pieces = LogWriteBuffers::default();
+        pieces.is_for_tail = self.segments.active.file.tail().wants(self.queue.bytes());
         let mut assembly = LogWriteBuilder {
-            pieces: LogWriteBuffers::with_capacity(copied.min(self.config.write_bytes_max)),
+            pieces,
             log: self,
             in_flight,
             target,
         };
         assembly.take_all();
         let (mut in_flight, pieces) = (assembly.in_flight, assembly.pieces);
-        let write = PlannedLogWrite::new(self, &mut in_flight, pieces.finish());
+        let write = PlannedLogWrite::new(self, &mut in_flight, pieces);
         self.in_flight = Some(in_flight);
         Some(write)
     }
 }
 
 impl InFlightLogWriteState {
-    pub(crate) fn reset(&mut self, log_end: Offset, now: TimestampMs) {
-        debug_assert!(self.outcomes.is_empty());
+    pub(crate) fn begin(log_end: Offset, now: TimestampMs) -> Box<Self> {
+        let mut this = SPARE.with_borrow_mut(Vec::pop).unwrap_or_default();
+        (this.first_offset, this.next_offset, this.now) = (log_end, log_end, now);
+        (this.epochs, this.rolls_to) = (None, None);
+        (this.aborted_bytes, this.has_unchecked) = (0, false);
+        this.priority = Priority::default();
+        this
+    }
+
+    /// Moves the outcomes to `done`.
+    pub(super) fn end(mut self: Box<Self>, done: &mut Vec<CompletedAppend>) {
+        done.append(&mut self.outcomes);
         self.batches.clear();
-        self.first_offset = log_end;
-        self.next_offset = log_end;
-        self.epochs = None;
-        self.rolls_to = None;
-        self.now = now;
-        self.aborted_bytes = 0;
-        self.has_unchecked = false;
+        let room = self.batches.capacity().max(self.outcomes.capacity());
+        SPARE.with_borrow_mut(|spare| {
+            if spare.len() * room < SPARE_BATCHES_MAX && spare.len() < SPARE_STATES_MAX {
+                spare.push(self);
+            }
+        });
     }
 
     pub(super) fn bytes(&self) -> u32 {
@@ -267,8 +289,8 @@ impl LogWriteBuilder<'_> {
         })
     }
 
+    /// Only replicas append several batches at once, and their rules reject none.
     fn stage_producers(&mut self, append: &QueuedAppend, first: Offset) -> Result<(), AppendError> {
-        let mark = self.log.producers.mark();
         let mut next = first;
         for batch in append.batches() {
             let offset = match append.origin {
@@ -276,12 +298,8 @@ impl LogWriteBuilder<'_> {
                 _ => next,
             };
             next = offset + i64::from(batch.header.last_offset_delta) + 1;
-            if !batch.header.has_producer() {
-                continue;
-            }
-            if let Err(error) = self.stage_producer(batch, append.origin, offset) {
-                self.log.producers.unstage(mark);
-                return Err(error);
+            if batch.header.has_producer() {
+                self.stage_producer(batch, append.origin, offset)?;
             }
         }
         Ok(())
@@ -300,10 +318,9 @@ impl LogWriteBuilder<'_> {
             }
             AppendOrigin::Coordinator
             | AppendOrigin::TransactionStart
-            | AppendOrigin::GuardedCoordinator(_)
-            | AppendOrigin::Raft => ProducerEpochSequenceCheckMode::Coordinator,
+            | AppendOrigin::GuardedCoordinator(_) => ProducerEpochSequenceCheckMode::Coordinator,
             AppendOrigin::NextEpochMarker => ProducerEpochSequenceCheckMode::NextEpochMarker,
-            AppendOrigin::Leader => ProducerEpochSequenceCheckMode::Replica,
+            AppendOrigin::Leader | AppendOrigin::Raft => ProducerEpochSequenceCheckMode::Replica,
         };
         let max_timestamp = self.timestamp_of(batch, origin);
         let producers = &mut self.log.producers;
@@ -365,7 +382,7 @@ impl LogWriteBuilder<'_> {
         }
         if !stamps {
             self.in_flight.has_unchecked = true;
-            self.pieces.unchanged(append.bytes.clone());
+            self.pieces.add(&[], &append.bytes, 0..append.bytes.len());
         }
         self.in_flight.next_offset = next;
         LogAppendInfo {
@@ -392,11 +409,11 @@ impl LogWriteBuilder<'_> {
         match append_time {
             None => {
                 let head = view.patched_prefix(base_offset, epoch);
-                self.pieces.batch(&head, &append.bytes, place);
+                self.pieces.add(&head, &append.bytes, place);
             }
             Some(time) => {
                 let head = view.patched_header_with_append_time(base_offset, epoch, time);
-                self.pieces.batch(&head, &append.bytes, place);
+                self.pieces.add(&head, &append.bytes, place);
             }
         }
     }

@@ -1,22 +1,21 @@
 //! The first step of an append: checks whether the batches are intact and their content allowed for
 //! this sender.
 //!
-//! Looks only at the append and the topic's configuration, never at single records: if those need a
-//! check, it returns a [`UnvalidatedAppend`] for `validate_and_convert`. Checks that depend on the log's state
+//! Looks only at the append and the topic's configuration, and leaves single records to `validate_and_convert`. Checks that depend on the log's state
 //! (offsets, sequence numbers, time) happen in `assign_offsets_and_plan_write`.
 
 use crate::append::AppendError::{Corrupt, InvalidRecord};
 use crate::append::record_rules::BatchTimestampRange;
 use crate::append::up_conversion::LegacyRecordSet;
 use crate::append::validate_and_convert::UnvalidatedAppend;
-use crate::append::{AppendError, AppendOrigin, AppendRequest, record_rules, write_buffers};
+use crate::append::{AppendError, AppendOrigin, AppendRequest, record_rules};
 use crate::config::{BatchValidationLevel, LogConfig};
 use crate::disk::reserves::Priority;
 use crate::index::entry::relative;
 use bytes::Bytes;
 use protocol::batch::control::EndTransactionMarker;
 use protocol::batch::{BatchError, BatchHeader, BatchView};
-use protocol::ids::LeaderEpoch;
+use protocol::ids::{LeaderEpoch, TimestampMs};
 use protocol::log_entry::{BatchOrLegacyMessage, LegacyMessageView};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -37,8 +36,8 @@ pub(crate) enum TimestampCheck {
 pub enum AppendCheckOutcome {
     /// The append can be queued.
     Ready(QueuedAppend),
-    /// Its records must be checked or stored in another encoding first.
-    Unprepared(UnvalidatedAppend),
+    /// It takes long to check its records or to encode them again.
+    Unprepared(Box<UnvalidatedAppend>),
 }
 
 /// A batch that passed the checks.
@@ -71,22 +70,21 @@ pub struct QueuedAppend {
 pub(crate) struct AppendQueue {
     appends: VecDeque<QueuedAppend>,
     bytes: usize,
-    copied_bytes: usize,
 }
 
 impl QueuedAppend {
     pub(crate) fn check(
         append: AppendRequest,
         config: &Arc<LogConfig>,
+        now: Option<TimestampMs>,
     ) -> Result<AppendCheckOutcome, AppendError> {
         if append.origin.is_client()
             && let Some(set) = LegacyRecordSet::check(&append, config)?
         {
-            let preparation = UnvalidatedAppend::of_legacy(set, config);
-            return Ok(AppendCheckOutcome::Unprepared(preparation));
+            return UnvalidatedAppend::of_legacy(set, config, now);
         }
         let queued = Self::check_batches(append, config)?;
-        UnvalidatedAppend::of_batch(queued, config)
+        UnvalidatedAppend::of_batch(queued, config, now)
     }
 
     /// What it gets of a full disk's reserve, in a log with this priority.
@@ -189,7 +187,6 @@ impl AppendQueue {
             return Err(AppendError::QueueFull);
         }
         self.bytes = bytes;
-        self.copied_bytes += write_buffers::copied_bytes(append.bytes.len());
         self.appends.push_back(append);
         Ok(())
     }
@@ -201,18 +198,14 @@ impl AppendQueue {
     pub(crate) fn pop(&mut self) -> Option<QueuedAppend> {
         let append = self.appends.pop_front()?;
         self.bytes -= append.bytes.len();
-        self.copied_bytes -= write_buffers::copied_bytes(append.bytes.len());
+        if self.appends.is_empty() {
+            self.appends.clear(); // The next one gets the first place, which is in the cache.
+        }
         Some(append)
     }
 
-    #[cfg(test)]
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
-    }
-
-    /// Approximate number of bytes that the next writes will copy.
-    pub(crate) fn copied_bytes(&self) -> usize {
-        self.copied_bytes
     }
 
     pub(crate) fn is_empty(&self) -> bool {

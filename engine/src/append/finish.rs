@@ -56,8 +56,7 @@ impl Log {
                 *outcome = Err(AppendError::Offline(reason.to_string()));
             }
         }
-        done.append(&mut in_flight.outcomes);
-        self.spare = in_flight;
+        in_flight.end(done);
         bytes.into()
     }
 

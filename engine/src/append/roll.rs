@@ -6,6 +6,7 @@
 //! until a flush has reached it; if too many segments of the process wait for a flush
 //! (`open_files`), the old one is synced before the new one is created.
 
+use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::flush;
 use crate::append::flush::LogFlushError;
 use crate::append::next_segment::NextSegment;
@@ -86,11 +87,10 @@ impl Log {
         if self.in_flight.is_some() || self.is_offline() || empty {
             return None;
         }
-        let mut in_flight = std::mem::take(&mut self.spare);
-        in_flight.reset(self.log_end, now);
+        let mut in_flight = InFlightLogWriteState::begin(self.log_end, now);
         in_flight.rolls_to = Some(to);
         in_flight.next_offset = to;
-        let write = PlannedLogWrite::new(self, &mut in_flight, Vec::new());
+        let write = PlannedLogWrite::new(self, &mut in_flight, Default::default());
         self.in_flight = Some(in_flight);
         Some(write)
     }

@@ -36,7 +36,7 @@ thread_local! {
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// An append whose records must be checked, or stored in another encoding.
+/// An append that is too large to be prepared on a shard.
 #[derive(Debug)]
 pub struct UnvalidatedAppend {
     work: UnvalidatedRecords,
@@ -56,17 +56,25 @@ enum UnvalidatedRecords {
 }
 
 impl UnvalidatedAppend {
-    pub(crate) fn of_legacy(set: LegacyRecordSet, config: &Arc<LogConfig>) -> Self {
-        Self {
-            work: UnvalidatedRecords::Legacy(set),
-            config: config.clone(),
+    /// Converts a small record set at once.
+    pub(crate) fn of_legacy(
+        set: LegacyRecordSet,
+        config: &Arc<LogConfig>,
+        now: Option<TimestampMs>,
+    ) -> Result<AppendCheckOutcome, AppendError> {
+        let (input, bytes_max) = (set.append.batches.len(), bytes_max_of_legacy(&set, config));
+        let convert = |bytes_max| convert(&set, config, bytes_max, now);
+        match if_small(input, COMPRESSED_INLINE_BYTES_MAX, bytes_max, convert) {
+            Some(queued) => queued.map(AppendCheckOutcome::Ready),
+            None => Ok(Self::deferred(UnvalidatedRecords::Legacy(set), config)),
         }
     }
 
-    /// Decides whether a batch needs this step.
+    /// Decides whether a batch needs this step, and takes it at once for a small one.
     pub(crate) fn of_batch(
-        queued: QueuedAppend,
+        mut queued: QueuedAppend,
         config: &Arc<LogConfig>,
+        now: Option<TimestampMs>,
     ) -> Result<AppendCheckOutcome, AppendError> {
         let stored = stored_otherwise(&queued, config);
         let needs_times =
@@ -75,167 +83,161 @@ impl UnvalidatedAppend {
             queued.require_segment(config)?;
             return Ok(AppendCheckOutcome::Ready(queued));
         }
-        Ok(AppendCheckOutcome::Unprepared(Self {
-            work: UnvalidatedRecords::Batch { queued, stored },
-            config: config.clone(),
-        }))
+        let small = match (stored, queued.first.header.attributes.compression()) {
+            (Some(_), _) => COMPRESSED_INLINE_BYTES_MAX,
+            (None, Ok(Compression::Gzip)) => GUNZIPPED_INLINE_BYTES_MAX,
+            (None, _) => INSPECTED_INLINE_BYTES_MAX,
+        };
+        let input = queued.bytes.len();
+        let validate = |bytes_max| validate(&mut queued, stored, config, bytes_max, now);
+        match if_small(input, small, bytes_max(stored, config), validate) {
+            Some(validated) => validated.map(|()| AppendCheckOutcome::Ready(queued)),
+            None => Ok(Self::deferred(
+                UnvalidatedRecords::Batch { queued, stored },
+                config,
+            )),
+        }
+    }
+
+    fn deferred(work: UnvalidatedRecords, config: &Arc<LogConfig>) -> AppendCheckOutcome {
+        let config = config.clone();
+        AppendCheckOutcome::Unprepared(Box::new(Self { work, config }))
     }
 
     /// Prepares the append. With `now`, the timestamp of each record is checked here; without it,
     /// the earliest and the latest are checked when the write is assembled.
-    pub fn run(&self, now: Option<TimestampMs>) -> Result<QueuedAppend, AppendError> {
-        self.within(self.bytes_max(), now)
-    }
-
-    /// Like [`UnvalidatedAppend::run`], but returns `None` if it would take long: then run it elsewhere.
-    pub fn run_if_small(
-        &self,
-        now: Option<TimestampMs>,
-    ) -> Option<Result<QueuedAppend, AppendError>> {
-        let (input, small) = match &self.work {
-            UnvalidatedRecords::Legacy(set) => {
-                (set.append.batches.len(), COMPRESSED_INLINE_BYTES_MAX)
-            }
-            UnvalidatedRecords::Batch { queued, stored } => {
-                let came = queued.first.header.attributes.compression();
-                let small = match (stored, came) {
-                    (Some(_), _) => COMPRESSED_INLINE_BYTES_MAX,
-                    (None, Ok(Compression::Gzip)) => GUNZIPPED_INLINE_BYTES_MAX,
-                    (None, _) => INSPECTED_INLINE_BYTES_MAX,
-                };
-                (queued.bytes.len(), small)
-            }
-        };
-        if input > small {
-            return None;
-        }
-        let bytes_max = self.bytes_max();
-        match self.within(small.min(bytes_max), now) {
-            Err(AppendError::RecordsTooLarge { .. }) if small < bytes_max => None,
-            outcome => Some(outcome),
-        }
-    }
-
-    /// Maximum size of the decompressed records.
-    fn bytes_max(&self) -> usize {
-        let batch_bytes_max = self.config.batch_bytes_max;
-        let stays_decompressed = match &self.work {
-            UnvalidatedRecords::Legacy(set) => {
-                self.encoding_of_legacy(set).compression == Compression::None
-            }
-            UnvalidatedRecords::Batch { stored, .. } => {
-                stored.is_some_and(|stored| stored.compression == Compression::None)
-            }
-        };
-        if stays_decompressed {
-            return batch_bytes_max as usize;
-        }
-        record_rules::decompressed_bytes_max(batch_bytes_max)
-    }
-
-    fn within(
-        &self,
-        bytes_max: usize,
-        now: Option<TimestampMs>,
-    ) -> Result<QueuedAppend, AppendError> {
-        match &self.work {
-            UnvalidatedRecords::Legacy(set) => self.convert(set, bytes_max, now),
-            UnvalidatedRecords::Batch { queued, stored } => {
-                let mut scratch = SCRATCH.take();
-                let validated = self.validate_batch(queued, *stored, &mut scratch, bytes_max, now);
-                if scratch.capacity() <= INSPECTED_INLINE_BYTES_MAX {
-                    SCRATCH.set(scratch);
-                }
-                let may_be_unread = stored.is_none() && !needs_valid_records(queued, &self.config);
-                match validated {
-                    // It is tried again with the whole limit.
-                    Err(AppendError::RecordsTooLarge { .. }) if bytes_max < self.bytes_max() => {
-                        validated
-                    }
-                    Err(_) if may_be_unread => self.require_sizes(queued.clone()),
-                    _ => self.require_sizes(validated?),
-                }
-            }
-        }
-    }
-
-    fn encoding_of_legacy(&self, set: &LegacyRecordSet) -> CodecAndLevel {
-        match self.config.compression {
-            TopicCompressionConfig::Producer => set.compression.into(),
-            TopicCompressionConfig::Always(encoding) => encoding,
-        }
-    }
-
-    fn convert(
-        &self,
-        set: &LegacyRecordSet,
-        bytes_max: usize,
-        now: Option<TimestampMs>,
-    ) -> Result<QueuedAppend, AppendError> {
-        let encoding = self.encoding_of_legacy(set);
-        let (bytes, seen) = set.convert(encoding, &self.config, now, bytes_max)?;
-        let append = &set.append;
-        let queued = QueuedAppend {
-            token: append.token,
-            first: first_of(&bytes, times(seen, now))?,
-            bytes,
-            leader_epoch: append.leader_epoch,
-            origin: append.origin,
-            rest: Vec::new(),
-        };
-        self.require_sizes(queued)
-    }
-
-    fn validate_batch(
-        &self,
-        queued: &QueuedAppend,
-        stored: Option<CodecAndLevel>,
-        scratch: &mut Vec<u8>,
-        bytes_max: usize,
-        now: Option<TimestampMs>,
-    ) -> Result<QueuedAppend, AppendError> {
+    pub fn run(self, now: Option<TimestampMs>) -> Result<QueuedAppend, AppendError> {
         let config = &*self.config;
-        let batch = queued.view(&queued.first);
-        let came = batch.compression().map_err(to_append_error)?;
-        let records = batch
-            .records_in(scratch, bytes_max)
-            .map_err(to_append_error)?;
-        let checked = record_rules::check(&batch, records.clone(), config, now)?;
-        let mut queued = queued.clone();
-        queued.first.times = times(checked.times, now);
-        let header = BatchHeader {
-            attributes: (batch.header.attributes)
-                .with_timestamp_type(batch::TimestampType::CreateTime),
-            max_timestamp: checked.times.max,
-            ..batch.header
-        };
-        let has_wrong_time = config.timestamp_type == MessageTimestampType::CreateTime
-            && batch.header.max_timestamp != header.max_timestamp;
-        let bytes = match stored {
-            _ if checked.has_wrong_offsets => {
-                renumber(&header, records, stored.unwrap_or(came.into()))
+        match self.work {
+            UnvalidatedRecords::Legacy(set) => {
+                convert(&set, config, bytes_max_of_legacy(&set, config), now)
             }
-            Some(encoding) if came == Compression::None => {
-                encode_batch(&header, batch.payload(), encoding)
+            UnvalidatedRecords::Batch { mut queued, stored } => {
+                validate(&mut queued, stored, config, bytes_max(stored, config), now)?;
+                Ok(queued)
             }
-            Some(encoding) => encode_batch(&header, scratch, encoding),
-            None if has_wrong_time => batch.with_max_timestamp(header.max_timestamp),
-            None => return Ok(queued),
-        };
-        if config.validation == BatchValidationLevel::None {
-            // The new CRC would hide damage from consumers.
-            batch.validate_relaxed().map_err(to_append_error)?;
         }
-        queued.first = first_of(&bytes, queued.first.times)?;
-        queued.bytes = bytes.into();
-        Ok(queued)
     }
+}
 
-    fn require_sizes(&self, queued: QueuedAppend) -> Result<QueuedAppend, AppendError> {
-        require_size(queued.bytes.len(), queued.origin, &self.config)?;
-        queued.require_segment(&self.config)?;
-        Ok(queued)
+/// Runs `step` with a limit for the decompressed records. `None` if they or the `input` are more than `small` bytes.
+fn if_small<T>(
+    input: usize,
+    small: usize,
+    bytes_max: usize,
+    step: impl FnOnce(usize) -> Result<T, AppendError>,
+) -> Option<Result<T, AppendError>> {
+    match (input <= small).then(|| step(small.min(bytes_max)))? {
+        Err(AppendError::RecordsTooLarge { .. }) if small < bytes_max => None,
+        outcome => Some(outcome),
     }
+}
+
+/// Maximum size of the decompressed records, by the encoding that they get.
+fn bytes_max(stored: Option<CodecAndLevel>, config: &LogConfig) -> usize {
+    match stored.map(|it| it.compression) {
+        Some(Compression::None) => config.batch_bytes_max as usize,
+        _ => record_rules::decompressed_bytes_max(config.batch_bytes_max),
+    }
+}
+
+fn bytes_max_of_legacy(set: &LegacyRecordSet, config: &LogConfig) -> usize {
+    bytes_max(Some(encoding_of_legacy(set, config)), config)
+}
+
+fn encoding_of_legacy(set: &LegacyRecordSet, config: &LogConfig) -> CodecAndLevel {
+    match config.compression {
+        TopicCompressionConfig::Producer => set.compression.into(),
+        TopicCompressionConfig::Always(encoding) => encoding,
+    }
+}
+
+fn convert(
+    set: &LegacyRecordSet,
+    config: &LogConfig,
+    bytes_max: usize,
+    now: Option<TimestampMs>,
+) -> Result<QueuedAppend, AppendError> {
+    let (bytes, seen) = set.convert(encoding_of_legacy(set, config), config, now, bytes_max)?;
+    let append = &set.append;
+    let queued = QueuedAppend {
+        token: append.token,
+        first: first_of(&bytes, times(seen, now))?,
+        bytes,
+        leader_epoch: append.leader_epoch,
+        origin: append.origin,
+        rest: Vec::new(),
+    };
+    require_sizes(&queued, config).map(|()| queued)
+}
+
+/// Leaves `queued` as it is if its records exceed `limit`.
+fn validate(
+    queued: &mut QueuedAppend,
+    stored: Option<CodecAndLevel>,
+    config: &LogConfig,
+    limit: usize,
+    now: Option<TimestampMs>,
+) -> Result<(), AppendError> {
+    let mut scratch = SCRATCH.take();
+    let validated = validate_records(queued, stored, config, &mut scratch, limit, now);
+    if scratch.capacity() <= INSPECTED_INLINE_BYTES_MAX {
+        SCRATCH.set(scratch);
+    }
+    match validated {
+        // It is tried again with the whole limit.
+        Err(AppendError::RecordsTooLarge { .. }) if limit < bytes_max(stored, config) => validated,
+        Err(_) if stored.is_some() || needs_valid_records(queued, config) => validated,
+        _ => require_sizes(queued, config),
+    }
+}
+
+/// Changes nothing after an error.
+fn validate_records(
+    queued: &mut QueuedAppend,
+    stored: Option<CodecAndLevel>,
+    config: &LogConfig,
+    scratch: &mut Vec<u8>,
+    bytes_max: usize,
+    now: Option<TimestampMs>,
+) -> Result<(), AppendError> {
+    let batch = queued.view(&queued.first);
+    let came = batch.compression().map_err(to_append_error)?;
+    let records = batch
+        .records_in(scratch, bytes_max)
+        .map_err(to_append_error)?;
+    let checked = record_rules::check(&batch, records.clone(), config, now)?;
+    let header = BatchHeader {
+        attributes: (batch.header.attributes).with_timestamp_type(batch::TimestampType::CreateTime),
+        max_timestamp: checked.times.max,
+        ..batch.header
+    };
+    let has_wrong_time = config.timestamp_type == MessageTimestampType::CreateTime
+        && batch.header.max_timestamp != header.max_timestamp;
+    let bytes = match stored {
+        _ if checked.has_wrong_offsets => renumber(&header, records, stored.unwrap_or(came.into())),
+        Some(encoding) if came == Compression::None => {
+            encode_batch(&header, batch.payload(), encoding)
+        }
+        Some(encoding) => encode_batch(&header, scratch, encoding),
+        None if has_wrong_time => batch.with_max_timestamp(header.max_timestamp),
+        None => {
+            queued.first.times = times(checked.times, now);
+            return Ok(());
+        }
+    };
+    if config.validation == BatchValidationLevel::None {
+        // The new CRC would hide damage from consumers.
+        batch.validate_relaxed().map_err(to_append_error)?;
+    }
+    queued.first = first_of(&bytes, times(checked.times, now))?;
+    queued.bytes = bytes.into();
+    Ok(())
+}
+
+fn require_sizes(queued: &QueuedAppend, config: &LogConfig) -> Result<(), AppendError> {
+    require_size(queued.bytes.len(), queued.origin, config)?;
+    queued.require_segment(config)
 }
 
 /// Encodes valid records again, with consecutive offsets.

@@ -9,10 +9,11 @@
 
 use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::roll::PlannedSegmentRoll;
-use crate::append::{reserve_blocks, zeroes};
+use crate::append::write_buffers::LogWriteBuffers;
+use crate::append::{reserve_blocks, write_back, zeroes};
 use crate::directory::checkpoint::EpochsToStore;
-use crate::disk;
 use crate::disk::reserves::{Priority, space};
+use crate::disk::{self, RingWrite};
 use crate::index::active::PendingIndexEntries;
 use crate::index::transactions::PendingTxnIndexEntries;
 use crate::log::Log;
@@ -21,30 +22,51 @@ use crate::segment::active_file::{FileWrite, SpaceChange};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use bytes::Bytes;
-use protocol::ids::{Offset, Position, TimestampMs};
+use protocol::ids::{Offset, Position};
 use ring::DiskCallKind;
 use ring::file::File;
+use smallvec::smallvec;
 use std::fs::OpenOptions;
 use std::io;
 use std::path::Path;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 
 /// One write to a log's end.
 #[derive(Debug)]
 #[must_use = "a write must be run and given to finish_write"]
 pub struct PlannedLogWrite {
+    /// After a roll it goes to the new file.
+    write: FileWrite,
+    /// `None` if it only adds batches to the active segment.
+    steps: Option<Box<Steps>>,
+}
+
+/// What a write does before and after its batches.
+#[derive(Debug)]
+struct Steps {
     directory: Arc<Path>,
     priority: Priority,
     epochs: Option<Box<EpochsToStore>>,
     roll: Option<Box<PlannedSegmentRoll>>,
-    /// After a roll it goes to the new file.
-    write: FileWrite,
     aborted: Option<Box<PendingTxnIndexEntries>>,
     entries: Option<Box<IndexWrites>>,
     /// Only in a write without appends.
     search: Option<Box<BatchSearch>>,
+}
+
+/// The future of [`PlannedLogWrite::start`].
+#[must_use = "a write must be run and given to finish_write"]
+pub struct RunningLogWrite(Running);
+
+enum Running {
+    Plain {
+        write: RingWrite,
+        position: u64,
+        write_back: Option<write_back::Step>,
+    },
+    Steps(Pin<Box<dyn Future<Output = LogWriteResult>>>),
 }
 
 /// The result of a write.
@@ -92,7 +114,7 @@ impl PlannedLogWrite {
     pub(crate) fn new(
         log: &mut Log,
         in_flight: &mut InFlightLogWriteState,
-        pieces: Vec<Bytes>,
+        buffers: LogWriteBuffers,
     ) -> Self {
         let roll = in_flight
             .rolls_to
@@ -101,7 +123,7 @@ impl PlannedLogWrite {
         let stale = log.epochs_dirty.then(|| log.epochs.entries());
         let epochs = changed
             .or(stale)
-            .filter(|_| !pieces.is_empty())
+            .filter(|_| !in_flight.batches.is_empty())
             .map(|entries| Box::new(log.epochs_to_store(entries)));
         let unused_bytes = log.segments.active.file.unused_bytes();
         let recent_bytes =
@@ -112,42 +134,49 @@ impl PlannedLogWrite {
                 FileWrite::new(
                     log.segments.active.file.shared().clone(),
                     Position::ZERO,
-                    pieces,
+                    buffers.finish(),
                 ),
                 None,
             ),
             None => (
-                log.begin_file_write(pieces, recent_bytes, in_flight.now),
+                log.begin_file_write(buffers, in_flight, recent_bytes),
                 IndexWrites::due(log),
             ),
         };
-        Self {
-            priority: in_flight.priority,
-            epochs,
-            roll,
-            aborted: in_flight.aborted(log).map(Box::new),
-            entries,
-            search: in_flight
-                .outcomes
-                .is_empty()
-                .then(|| log.plan_search())
-                .flatten(),
-            ..Self::of_file(log, write)
-        }
+        let aborted = in_flight.aborted(log).map(Box::new);
+        let search = in_flight
+            .outcomes
+            .is_empty()
+            .then(|| log.plan_search())
+            .flatten();
+        let has_steps = epochs.is_some()
+            || roll.is_some()
+            || aborted.is_some()
+            || entries.is_some()
+            || search.is_some();
+        let is_plain = !has_steps
+            && write.space.is_none()
+            && !write.pieces.is_empty()
+            && !space::is_full(write.file.disk());
+        let steps = (!is_plain).then(|| {
+            let priority = in_flight.priority;
+            Box::new(Steps {
+                priority,
+                epochs,
+                roll,
+                aborted,
+                entries,
+                search,
+                ..Steps::none(log)
+            })
+        });
+        Self { write, steps }
     }
 
     /// One that changes nothing but the active segment's file, and adds no batches.
     pub(super) fn of_file(log: &Log, write: FileWrite) -> Self {
-        Self {
-            directory: log.directory.clone(),
-            priority: Priority::Records,
-            epochs: None,
-            roll: None,
-            write,
-            aborted: None,
-            entries: None,
-            search: None,
-        }
+        let steps = Some(Box::new(Steps::none(log)));
+        Self { write, steps }
     }
 
     /// The file system that is written to.
@@ -156,44 +185,94 @@ impl PlannedLogWrite {
     }
 
     /// Runs the write.
-    pub fn run(self) -> impl Future<Output = LogWriteResult> {
-        let caller = Caller::Shard(self.disk());
-        self.run_steps(caller)
+    pub async fn run(self) -> LogWriteResult {
+        self.start().await
+    }
+
+    /// Whether it only adds batches to the active segment, as nearly all writes do. Other steps may take much longer.
+    pub fn is_plain(&self) -> bool {
+        self.steps.is_none()
+    }
+
+    /// Number of bytes of batches.
+    pub fn bytes(&self) -> usize {
+        self.write.pieces.iter().map(Bytes::len).sum()
+    }
+
+    /// Begins the write. A plain one is submitted at the end of this turn even if it is not polled, and allocates nothing.
+    pub fn start(self) -> RunningLogWrite {
+        if let Some(steps) = self.steps {
+            let caller = Caller::Shard(self.write.file.disk());
+            return RunningLogWrite(Running::Steps(Box::pin(steps.run(self.write, caller))));
+        }
+        let FileWrite {
+            file,
+            position,
+            pieces,
+            write_back,
+            ..
+        } = self.write;
+        RunningLogWrite(Running::Plain {
+            write: disk::write_in_ring(file, pieces, position),
+            position,
+            write_back,
+        })
     }
 
     /// Runs the write on the calling thread: at start-up, and for rare appends.
-    pub(crate) fn run_blocking(mut self) -> LogWriteResult {
-        // Index entries are written by the next write of a shard, or when the segment is closed.
-        (self.write.write_back, self.write.space, self.entries) = (None, None, None);
-        let steps = pin!(self.run_steps(Caller::Blocking));
-        match steps.poll(&mut Context::from_waker(Waker::noop())) {
+    pub(crate) fn run_blocking(self) -> LogWriteResult {
+        let (mut write, steps) = (self.write, self.steps);
+        (write.write_back, write.space) = (None, None);
+        let run = pin!(async {
+            let Some(mut steps) = steps else {
+                let outcome = Caller::Blocking.write(&mut write, Priority::Records).await;
+                return LogWriteResult {
+                    outcome,
+                    ..LogWriteResult::nothing()
+                };
+            };
+            // Index entries are written by the next write of a shard, or when the segment is closed.
+            steps.entries = None;
+            steps.run(write, Caller::Blocking).await
+        });
+        match run.poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(written) => written,
             Poll::Pending => unreachable!("blocking calls do not suspend"),
         }
     }
+}
 
-    async fn run_steps(mut self, caller: Caller) -> LogWriteResult {
+impl Steps {
+    fn none(log: &Log) -> Steps {
+        Steps {
+            directory: log.directory.clone(),
+            priority: Priority::Records,
+            epochs: None,
+            roll: None,
+            aborted: None,
+            entries: None,
+            search: None,
+        }
+    }
+
+    async fn run(mut self: Box<Self>, mut write: FileWrite, caller: Caller) -> LogWriteResult {
         let mut written = LogWriteResult::nothing();
-        // Boxed, so that the future of a plain write stays small.
-        if self.search.is_some() || self.epochs.is_some() || self.roll.is_some() {
-            written.outcome = Box::pin(self.before_batches(caller, &mut written)).await;
+        written.outcome = self.before_batches(&mut write, caller, &mut written).await;
+        if written.outcome.is_ok() && !write.pieces.is_empty() {
+            written.outcome = caller.write(&mut write, self.priority).await;
         }
-        if written.outcome.is_ok() && !self.write.pieces.is_empty() {
-            written.outcome = caller.write(&mut self.write, self.priority).await;
+        if let Some(step) = write.write_back.take() {
+            ring::spawn(step.run(write.file.clone()));
         }
-        if let Some(step) = self.write.write_back.take() {
-            ring::spawn(step.run(self.write.file.clone()));
-        }
-        if written.outcome.is_ok()
-            && (self.write.space.is_some() || self.aborted.is_some() || self.entries.is_some())
-        {
-            written.outcome = Box::pin(self.after_batches(caller, &mut written)).await;
+        if written.outcome.is_ok() {
+            written.outcome = self.after_batches(write, caller, &mut written).await;
         }
         written
     }
 
     async fn before_batches(
         &mut self,
+        write: &mut FileWrite,
         caller: Caller,
         written: &mut LogWriteResult,
     ) -> Result<(), LogWriteFailure> {
@@ -214,7 +293,7 @@ impl PlannedLogWrite {
         }
         if let Some(roll) = self.roll.take() {
             let (roll, file) = caller.call(roll.kind(), || roll.run_blocking()).await?;
-            self.write.file = file.clone();
+            write.file = file.clone();
             written.rolled = Some((roll, file));
         }
         Ok(())
@@ -222,17 +301,18 @@ impl PlannedLogWrite {
 
     async fn after_batches(
         &mut self,
+        mut write: FileWrite,
         caller: Caller,
         written: &mut LogWriteResult,
     ) -> Result<(), LogWriteFailure> {
-        if let Some(space) = self.write.space.take() {
-            change_space(space, self.write.file.clone(), self.write.position).await;
+        if let Some(space) = write.space.take() {
+            change_space(space, write.file.clone(), write.position).await;
         }
         if let Some(aborted) = self.aborted.take() {
             let directory = self.directory.clone();
             let store = move || aborted.store_blocking(&directory);
             if let Err(error) = caller.call(DiskCallKind::Write, store).await {
-                return Err(caller.cut_back(&self.write, error).await);
+                return Err(caller.cut_back(&write.file, write.position, error).await);
             }
         }
         if let Some(entries) = self.entries.take() {
@@ -250,6 +330,37 @@ impl PlannedLogWrite {
             }
         }
         Ok(())
+    }
+}
+
+impl Future for RunningLogWrite {
+    type Output = LogWriteResult;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<LogWriteResult> {
+        let (write, position, write_back) = match &mut self.0 {
+            Running::Steps(steps) => return steps.as_mut().poll(cx),
+            Running::Plain {
+                write,
+                position,
+                write_back,
+            } => (write, *position, write_back),
+        };
+        let written = ready!(Pin::new(&mut *write).poll(cx));
+        if let Some(step) = write_back.take() {
+            ring::spawn(step.run(write.file().clone()));
+        }
+        let Err(error) = written else {
+            return Poll::Ready(LogWriteResult::nothing());
+        };
+        let file = write.file().clone();
+        self.0 = Running::Steps(Box::pin(async move {
+            let caller = Caller::Shard(file.disk());
+            LogWriteResult {
+                outcome: Err(caller.cut_back(&file, position, error).await),
+                ..LogWriteResult::nothing()
+            }
+        }));
+        self.poll(cx)
     }
 }
 
@@ -273,26 +384,24 @@ impl Caller {
             // Only blocking calls get blocks of the reserve.
             Self::Shard(on) if priority > Priority::Coordinator && space::is_full(on) => {
                 let (file, position) = (write.file.clone(), write.position);
-                Box::pin(self.call(DiskCallKind::Write, move || {
-                    write_blocking(&file, &pieces, position)
-                }))
-                .await
+                let write = move || write_blocking(&file, &pieces, position);
+                self.call(DiskCallKind::Write, write).await
             }
-            Self::Shard(_) => disk::write_in_ring(&write.file, pieces, write.position).await,
+            Self::Shard(_) => disk::write_in_ring(write.file.clone(), pieces, write.position).await,
             Self::Blocking => write_blocking(&write.file, &pieces, write.position),
         };
         match written {
             Ok(()) => Ok(()),
-            Err(error) => Err(Box::pin(self.cut_back(write, error)).await),
+            Err(error) => Err(self.cut_back(&write.file, write.position, error).await),
         }
     }
 
-    /// Removes what `write` has added to its file.
-    async fn cut_back(self, write: &FileWrite, error: io::Error) -> LogWriteFailure {
-        space::on_error(write.file.disk(), &error);
+    /// Removes what a write has added to its file.
+    async fn cut_back(self, file: &File, position: u64, error: io::Error) -> LogWriteFailure {
+        space::on_error(file.disk(), &error);
         let cut = match self {
-            Self::Shard(_) => disk::set_length_in_ring(&write.file, write.position).await,
-            Self::Blocking => disk::set_length(&write.file, write.position),
+            Self::Shard(_) => disk::set_length_in_ring(file, position).await,
+            Self::Blocking => disk::set_length(file, position),
         };
         classify_failure(&error, cut)
     }
@@ -301,12 +410,12 @@ impl Caller {
 impl Log {
     fn begin_file_write(
         &mut self,
-        pieces: Vec<Bytes>,
+        buffers: LogWriteBuffers,
+        in_flight: &InFlightLogWriteState,
         recent_bytes: u64,
-        now: TimestampMs,
     ) -> FileWrite {
-        let bytes = pieces.iter().map(Bytes::len).sum::<usize>() as u64;
-        self.prepare_next_segment(bytes, recent_bytes, now);
+        let now = in_flight.now;
+        self.prepare_next_segment(in_flight.bytes().into(), recent_bytes, now);
         let (end_max, may_roll_early) = (
             self.config.segment_bytes_max.into(),
             self.may_roll_early(now),
@@ -314,7 +423,7 @@ impl Log {
         self.segments
             .active
             .file
-            .begin_write(pieces, end_max, may_roll_early)
+            .begin_write(buffers, end_max, may_roll_early)
     }
 }
 
@@ -345,10 +454,10 @@ impl LogWriteFailure {
 impl IndexWrites {
     fn due(log: &Log) -> Option<Box<Self>> {
         let active = &log.segments.active;
-        let offsets = active.offset_index.pending_pages();
-        if offsets.bytes.is_empty() {
+        if !active.offset_index.has_pending_page() {
             return None;
         }
+        let offsets = active.offset_index.pending_pages();
         let times = active.time_index.pending_pages();
         Some(Box::new(Self {
             base_offset: active.base_offset,
@@ -373,7 +482,7 @@ impl IndexWrites {
 async fn change_space(change: SpaceChange, file: File, end: u64) {
     match change {
         SpaceChange::Zeroes(range) => {
-            let written = disk::write_in_ring(&file, vec![zeroes::zeroes(&range)], range.start);
+            let written = disk::write_in_ring(file, smallvec![zeroes::zeroes(&range)], range.start);
             if let Err(error) = written.await {
                 tracing::debug!(%error, "no zeroes written ahead");
             }

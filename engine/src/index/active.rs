@@ -85,8 +85,15 @@ impl<E: IndexEntry> ActiveSegmentIndex<E> {
 
     /// The missing entries up to the last one that ends a page.
     pub(crate) fn pending_pages(&self) -> PendingIndexEntries {
-        let step = PAGE_BYTES >> E::BYTES.trailing_zeros();
-        self.pending_below((self.len() - self.len() % step).max(self.stored))
+        self.pending_below(self.in_whole_pages().max(self.stored))
+    }
+
+    pub(crate) fn has_pending_page(&self) -> bool {
+        self.in_whole_pages() > self.stored
+    }
+
+    fn in_whole_pages(&self) -> usize {
+        self.len() - self.len() % (PAGE_BYTES >> E::BYTES.trailing_zeros())
     }
 
     /// All entries missing in the file.

@@ -240,7 +240,6 @@ impl LogLoader {
             snapshots,
             queue: Default::default(),
             in_flight: None,
-            spare: Default::default(),
             write_rate: Default::default(),
             next_segment: None,
             flush,
@@ -467,7 +466,7 @@ pub(crate) fn open_active(
             ..SegmentRollAgeState::new(now, config)
         },
         txn_index_bytes,
-        tail: RecentBatches::default(),
+        recent: RecentBatches::default(),
     };
     let tail = newest.map_or(Position::ZERO, |entry| entry.position);
     active.record_times.add_unchecked(tail..active.file.end());

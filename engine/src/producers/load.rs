@@ -243,7 +243,6 @@ pub(crate) fn replay_segment(
 
 pub(crate) fn replay_data(header: &BatchHeader, producers: &mut ProducerStateTable) {
     let data = DataBatchForProducerState::of(header, header.base_offset, header.max_timestamp);
-    producers.mark();
     producers
         .stage_data(&data, ProducerEpochSequenceCheckMode::Replica)
         .expect("replica rules accept every batch");
@@ -279,7 +278,6 @@ pub(crate) fn replay_end(
         timestamp: header.max_timestamp,
         aborts: end.result == TransactionResult::Abort,
     };
-    producers.mark();
     producers
         .stage_marker(&marker, ProducerEpochSequenceCheckMode::Replica)
         .expect("replica rules accept every marker");

@@ -27,18 +27,11 @@ pub(crate) struct CompletedTransaction {
 /// The changes of the write in flight.
 #[derive(Debug, Default)]
 struct StagedProducerChanges {
-    entries: HashMap<ProducerId, ProducerStateEntry>,
+    /// Most writes have one producer, which needs no search and no other memory.
+    first: Option<(ProducerId, ProducerStateEntry)>,
+    others: HashMap<ProducerId, ProducerStateEntry>,
     started: Vec<(Offset, ProducerId)>,
     completed: Vec<CompletedTransaction>,
-    /// The previous entries of the append that is being staged.
-    undo: Vec<(ProducerId, Option<ProducerStateEntry>)>,
-}
-
-/// The size of `StagedProducerChanges` before an append.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct StagedProducerChangesSavepoint {
-    started: usize,
-    completed: usize,
 }
 
 /// The producers and transactions of one log.
@@ -94,28 +87,7 @@ impl ProducerStateTable {
         }
     }
 
-    /// Starts staging an append, which may have several batches.
-    pub(crate) fn mark(&mut self) -> StagedProducerChangesSavepoint {
-        self.staged.undo.clear();
-        StagedProducerChangesSavepoint {
-            started: self.staged.started.len(),
-            completed: self.staged.completed.len(),
-        }
-    }
-
-    /// Reverts the changes since the mark, after an append was rejected.
-    pub(crate) fn unstage(&mut self, mark: StagedProducerChangesSavepoint) {
-        let staged = &mut self.staged;
-        staged.started.truncate(mark.started);
-        staged.completed.truncate(mark.completed);
-        for (producer, entry) in staged.undo.drain(..).rev() {
-            match entry {
-                Some(entry) => staged.entries.insert(producer, entry),
-                None => staged.entries.remove(&producer),
-            };
-        }
-    }
-
+    /// Stages nothing after an error. The rules of replicas have none.
     pub(crate) fn stage_data(
         &mut self,
         batch: &DataBatchForProducerState,
@@ -123,7 +95,7 @@ impl ProducerStateTable {
     ) -> Result<(), AppendError> {
         let mut entry = self.entry(batch.producer);
         if rules == ProducerEpochSequenceCheckMode::Client
-            && !self.staged.entries.contains_key(&batch.producer)
+            && self.staged.entry(batch.producer).is_none()
         {
             self.verifications.check_sequence(batch, &entry)?;
         }
@@ -134,7 +106,7 @@ impl ProducerStateTable {
                 .started
                 .push((batch.first_offset, batch.producer));
         }
-        self.stage(batch.producer, entry);
+        self.staged.put(batch.producer, entry);
         Ok(())
     }
 
@@ -153,15 +125,19 @@ impl ProducerStateTable {
                 aborted: marker.aborts,
             });
         }
-        self.stage(marker.producer, entry);
+        self.staged.put(marker.producer, entry);
         Ok(())
     }
 
     /// Applies the staged changes after a successful write.
     pub(crate) fn commit(&mut self) {
-        for (producer, entry) in self.staged.entries.drain() {
+        let mut apply = |(producer, entry)| {
             self.verifications.on_written(producer, &entry);
             self.producers.insert(producer, entry);
+        };
+        self.staged.first.take().into_iter().for_each(&mut apply);
+        if !self.staged.others.is_empty() {
+            self.staged.others.drain().for_each(apply);
         }
         self.ongoing.extend(self.staged.started.drain(..));
         for completed in self.staged.completed.drain(..) {
@@ -173,9 +149,7 @@ impl ProducerStateTable {
 
     /// Drops the staged changes after a failed write.
     pub(crate) fn drop_staged(&mut self) {
-        self.staged.entries.clear();
-        self.staged.started.clear();
-        self.staged.completed.clear();
+        self.staged = StagedProducerChanges::default();
     }
 
     /// The transactions that end with the write in flight.
@@ -209,7 +183,7 @@ impl ProducerStateTable {
         first_sequence: i32,
         last_sequence: i32,
     ) -> Option<ProducerBatchMetadata> {
-        let staged = self.staged.entries.get(&producer);
+        let staged = self.staged.entry(producer);
         let entry = staged.or_else(|| self.producers.get(&producer))?;
         entry
             .duplicate_of(epoch, first_sequence, last_sequence)
@@ -239,7 +213,7 @@ impl ProducerStateTable {
         let verified = match origin {
             AppendOrigin::Client | AppendOrigin::GuardedCoordinator(None) => false,
             AppendOrigin::Guarded(guard) | AppendOrigin::GuardedCoordinator(Some(guard)) => {
-                let staged = self.staged.entries.get(&producer);
+                let staged = self.staged.entry(producer);
                 self.verifications.is_valid(producer, guard, staged)
             }
             AppendOrigin::VerifiedClient
@@ -302,14 +276,25 @@ impl ProducerStateTable {
     }
 
     fn entry(&self, producer: ProducerId) -> ProducerStateEntry {
-        let staged = self.staged.entries.get(&producer);
+        let staged = self.staged.entry(producer);
         let known = staged.or_else(|| self.producers.get(&producer));
         known.copied().unwrap_or(ProducerStateEntry::UNKNOWN)
     }
+}
 
-    fn stage(&mut self, producer: ProducerId, entry: ProducerStateEntry) {
-        let before = self.staged.entries.insert(producer, entry);
-        self.staged.undo.push((producer, before));
+impl StagedProducerChanges {
+    fn entry(&self, producer: ProducerId) -> Option<&ProducerStateEntry> {
+        match self.first.as_ref()? {
+            (first, entry) if *first == producer => Some(entry),
+            _ => self.others.get(&producer),
+        }
+    }
+
+    fn put(&mut self, producer: ProducerId, entry: ProducerStateEntry) {
+        match &self.first {
+            Some((first, _)) if *first != producer => _ = self.others.insert(producer, entry),
+            _ => self.first = Some((producer, entry)),
+        }
     }
 }
 
@@ -392,26 +377,17 @@ mod tests {
     }
 
     #[test]
-    fn unstaging_reverts_only_one_append() {
+    fn a_rejected_batch_stages_nothing() {
         let mut table = ProducerStateTable::default();
-        table
-            .stage_data(&data(1, 0, 0, true), ProducerEpochSequenceCheckMode::Client)
-            .unwrap();
-        let mark = table.mark();
-        table
-            .stage_data(&data(1, 1, 1, true), ProducerEpochSequenceCheckMode::Client)
-            .unwrap();
-        table
-            .stage_data(&data(2, 0, 2, true), ProducerEpochSequenceCheckMode::Client)
-            .unwrap();
-        table.unstage(mark);
-        table
-            .stage_data(&data(1, 1, 1, true), ProducerEpochSequenceCheckMode::Client)
-            .unwrap();
+        let mut stage = |batch| table.stage_data(&batch, ProducerEpochSequenceCheckMode::Client);
+        for producer in [1, 2] {
+            stage(data(producer, 0, 2 * producer, true)).unwrap();
+            stage(data(producer, 2, 2 * producer + 1, true)).unwrap_err();
+            stage(data(producer, 1, 2 * producer + 1, true)).unwrap();
+        }
         table.commit();
-        assert_eq!(table.iter().len(), 1);
-        assert_eq!(table.first_unstable(Offset(9)), Some(Offset(0)));
-        assert_eq!(table.ongoing.len(), 1);
+        assert_eq!((table.iter().len(), table.ongoing.len()), (2, 2));
+        assert_eq!(table.first_unstable(Offset(9)), Some(Offset(2)));
     }
 
     #[test]

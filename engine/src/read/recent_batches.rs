@@ -47,6 +47,11 @@ impl RecentBatches {
     /// The first batch that ends at or after `offset`; `None` if it does not exist or may be older
     /// than the stored ones.
     pub(crate) fn batch_with(&self, offset: Offset) -> Option<&RecentBatchPosition> {
+        // Most readers want the last one, and a search would load much memory.
+        let last = self.batches.back()?;
+        if (last.base_offset..=last.last_offset).contains(&offset) {
+            return Some(last);
+        }
         if offset < self.batches.front()?.base_offset {
             return None;
         }

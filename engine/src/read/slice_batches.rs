@@ -39,10 +39,9 @@ impl SliceBatch {
 }
 
 impl LogSlice {
-    /// Passes each batch to `visit` until that breaks. The file is not read if the caller has a `copy` of the slice.
+    /// Passes each batch to `visit` until that breaks.
     pub async fn visit_batches(
         &self,
-        copy: Option<&[u8]>,
         visit: impl FnMut(SliceBatch) -> ControlFlow<()>,
     ) -> io::Result<()> {
         let (start, visit) = (Position(self.position as u32), RefCell::new(visit));
@@ -55,10 +54,7 @@ impl LogSlice {
             };
             end > self.len || visit.borrow_mut()(batch).is_break() || end == self.len
         };
-        let mut walk = BatchHeaderWalk::new(start, start + self.available_bytes);
-        match copy {
-            Some(bytes) => walk.scan_block(bytes, is_last).map(drop),
-            None => find(&self.file, walk, is_last).await.map(drop),
-        }
+        let walk = BatchHeaderWalk::new(start, start + self.available_bytes);
+        find(&self.file, walk, is_last).await.map(drop)
     }
 }

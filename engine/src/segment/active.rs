@@ -44,7 +44,7 @@ pub(crate) struct ActiveSegment {
     pub(crate) age: SegmentRollAgeState,
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
-    pub(crate) tail: RecentBatches,
+    pub(crate) recent: RecentBatches,
 }
 
 /// The state that decides when a segment is closed because of its age.
@@ -116,7 +116,7 @@ impl ActiveSegment {
             rule: SegmentIndexer::new(base_offset, config.index_interval_bytes),
             age: SegmentRollAgeState::new(now, config),
             txn_index_bytes: 0,
-            tail: RecentBatches::default(),
+            recent: RecentBatches::default(),
         }
     }
 
@@ -138,7 +138,7 @@ impl ActiveSegment {
         if let Some(entry) = entries.time {
             self.time_index.push(entry);
         }
-        self.tail.push(RecentBatchPosition {
+        self.recent.push(RecentBatchPosition {
             base_offset: batch.base_offset,
             last_offset: batch.last_offset,
             position: batch.position,

@@ -1,4 +1,4 @@
-//! The one owner of the active segment's file: its ends, the space after them, and the copy of its last bytes.
+//! The one owner of the active segment's file: its ends, the space after them, and its tail in memory.
 //!
 //! Decides what is done to the file, and `append/write` does it. Readers get only the descriptor and the readable end.
 //!
@@ -6,8 +6,9 @@
 //! most one. Zeroes, cuts and the undoing of a failed write rely on that, so they are steps of a write.
 
 use crate::append::write_back::{self, WriteBack};
+use crate::append::write_buffers::{LogWriteBuffers, Pieces};
 use crate::append::zeroes::ZeroesAhead;
-use crate::read::tail_cache::TailCache;
+use crate::read::tail::Tail;
 use bytes::Bytes;
 use protocol::ids::Position;
 use ring::file::File;
@@ -28,7 +29,7 @@ pub(crate) struct ActiveFile {
     is_cut: bool,
     zeroes: ZeroesAhead,
     write_back: WriteBack,
-    cache: TailCache,
+    tail: Tail,
 }
 
 /// What one write does to the file, in this order.
@@ -36,7 +37,7 @@ pub(crate) struct ActiveFile {
 pub(crate) struct FileWrite {
     pub(crate) file: File,
     pub(crate) position: u64,
-    pub(crate) pieces: Vec<Bytes>,
+    pub(crate) pieces: Pieces,
     pub(crate) write_back: Option<write_back::Step>,
     pub(crate) space: Option<SpaceChange>,
 }
@@ -61,7 +62,7 @@ impl ActiveFile {
             is_cut: false,
             zeroes: ZeroesAhead::new(end.0.into()),
             write_back: WriteBack::new(end.0.into()),
-            cache: TailCache::default(),
+            tail: Tail::default(),
         }
     }
 
@@ -76,14 +77,16 @@ impl ActiveFile {
     /// Appends wait while writeback allocates blocks for their file, so that is put off if it `may_roll_early`.
     pub(crate) fn begin_write(
         &mut self,
-        pieces: Vec<Bytes>,
+        buffers: LogWriteBuffers,
         end_max: u64,
         may_roll_early: bool,
     ) -> FileWrite {
-        let mut write = self.write_at_end(pieces);
+        let is_for_tail = buffers.is_for_tail;
+        let mut write = self.write_at_end(buffers.finish());
         if !write.pieces.is_empty() {
             self.written += write.pieces.iter().map(Bytes::len).sum::<usize>() as u32;
-            self.cache.add(self.readable, &write.pieces);
+            let copies = if is_for_tail { &write.pieces[..] } else { &[] };
+            self.tail.add(self.readable, copies);
             let end = self.written.0.into();
             if self.has_reserved_blocks() || !may_roll_early {
                 write.write_back = self.write_back.due(end);
@@ -98,7 +101,7 @@ impl ActiveFile {
         self.on_cut();
         FileWrite {
             space: Some(SpaceChange::Release),
-            ..self.write_at_end(Vec::new())
+            ..self.write_at_end(Pieces::new())
         }
     }
 
@@ -118,10 +121,6 @@ impl ActiveFile {
     pub(crate) fn begin_flush(&mut self) {
         self.zeroes.on_flush((self.readable - self.flushed).into());
         self.flushed = self.readable;
-    }
-
-    pub(crate) fn drop_unused_cache(&mut self) {
-        self.cache.drop_if_unused();
     }
 
     /// The descriptor, for reads and syncs.
@@ -155,8 +154,8 @@ impl ActiveFile {
         self.reserved_bytes > 0
     }
 
-    pub(crate) fn cache(&self) -> &TailCache {
-        &self.cache
+    pub(crate) fn tail(&self) -> &Tail {
+        &self.tail
     }
 
     fn on_cut(&mut self) {
@@ -164,7 +163,7 @@ impl ActiveFile {
         self.zeroes = ZeroesAhead::new(self.readable.0.into());
     }
 
-    fn write_at_end(&self, pieces: Vec<Bytes>) -> FileWrite {
+    fn write_at_end(&self, pieces: Pieces) -> FileWrite {
         assert_eq!(
             self.written, self.readable,
             "one write is in flight at most"
@@ -174,7 +173,7 @@ impl ActiveFile {
 }
 
 impl FileWrite {
-    pub(crate) fn new(file: File, position: Position, pieces: Vec<Bytes>) -> Self {
+    pub(crate) fn new(file: File, position: Position, pieces: Pieces) -> Self {
         Self {
             file,
             position: position.0.into(),

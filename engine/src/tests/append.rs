@@ -1,7 +1,7 @@
 //! Tests which appends are accepted, and what is written to disk.
 
 use super::*;
-use crate::append::write_buffers::copied_bytes;
+use crate::append::write_buffers::COPY_BELOW_BYTES;
 use crate::config::{BatchValidationLevel, CleanupPolicy, MessageTimestampType};
 use protocol::batch::{Compression, TimestampType as BatchTimestampType};
 use protocol::error::ErrorCode;
@@ -17,7 +17,7 @@ fn only_offsets_and_epochs_are_changed() {
     // One write of small batches, which are copied side by side, and a large one, which is not
     // copied.
     let sent = [batch(3, 100), batch(500, 150), batch(2, 200), batch(1, 250)];
-    let is_copied = sent.each_ref().map(|b| copied_bytes(b.len()) == b.len());
+    let is_copied = sent.each_ref().map(|b| b.len() < COPY_BELOW_BYTES);
     assert_eq!(is_copied, [true, false, true, true]);
     let appends = sent.clone().map(|batch| AppendRequest {
         leader_epoch: LeaderEpoch(7),

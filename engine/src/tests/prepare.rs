@@ -219,10 +219,7 @@ fn records_with_invalid_timestamps_are_listed() {
         }
         let sent = of_client(sent.finish().into());
         let (_place, log) = open(config.clone());
-        let Ok(AppendCheckOutcome::Unprepared(preparation)) = log.check(sent) else {
-            panic!("the records must be checked");
-        };
-        let error = preparation.run(Some(NOW)).unwrap_err();
+        let error = log.check(sent, Some(NOW)).unwrap_err();
         let indexes: Vec<i32> = error
             .record_errors()
             .iter()
@@ -418,12 +415,12 @@ fn damaged_old_record_sets_are_refused() {
 #[test]
 fn expensive_preparation_is_deferred() {
     let (_place, log) = open(always(Compression::Zstd));
-    let preparation = |sent| match log.check(of_client(sent)) {
-        Ok(AppendCheckOutcome::Unprepared(preparation)) => preparation,
-        other => panic!("{other:?}"),
+    let preparation = |sent| match log.check(of_client(sent), None).unwrap() {
+        AppendCheckOutcome::Unprepared(preparation) => Some(preparation),
+        AppendCheckOutcome::Ready(_) => None,
     };
-    assert!(preparation(batch(50, 1)).run_if_small(None).is_some());
-    assert!(preparation(batch(1000, 1)).run_if_small(None).is_none());
+    assert!(preparation(batch(50, 1)).is_none());
+    assert!(preparation(batch(1000, 1)).is_some());
     let small_but_deep = batch_with(
         5000,
         1,
@@ -433,9 +430,7 @@ fn expensive_preparation_is_deferred() {
         },
     );
     assert!(small_but_deep.len() < 16 << 10);
-    let preparation = preparation(small_but_deep);
-    assert!(preparation.run_if_small(None).is_none());
-    assert!(preparation.run(None).is_ok());
+    assert!(preparation(small_but_deep).unwrap().run(None).is_ok());
 }
 
 proptest! {

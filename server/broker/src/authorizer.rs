@@ -1,12 +1,11 @@
 //! Decides what the client of a request may do, as Kafka's authorizers do: a super user everything, others
-//! what the ACLs allow (`controller::acls`). `shard_acls` remembers allowed checks, and `audit_log` writes the
+//! what the ACLs allow (`controller::acls`). `shard/acl_cache` remembers allowed checks, and `audit_log` writes the
 //! decisions to the log.
 //!
 //! Invariant: all decisions of a request use the ACLs that its shard had when it began. Without an
 //! authorizer nothing is looked up, allocated or logged.
 
 mod audit_log;
-pub mod shard_acls;
 
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -21,11 +20,9 @@ use protocol::error::ErrorCode;
 use security::principal::KafkaPrincipal;
 
 use crate::authorizer::audit_log::{AclResultLoggingPolicy, AuditedAclCheck};
-use crate::authorizer::shard_acls::{
-    AclDecisionCacheKey, AclSnapshotWithDecisionCache, ShardAclCache,
-};
 use crate::request::ApiRequest;
 use crate::shard::Shard;
+use crate::shard::acl_cache::{AclDecisionCacheKey, AclSnapshotWithDecisionCache};
 
 /// What an operation applies to.
 #[derive(Clone, Copy, Debug)]
@@ -94,7 +91,7 @@ impl RequestAuthorizer {
                 api: request.api,
                 kind: settings.kind,
                 default_result: settings.default_result,
-                acls: (!is_super_user).then(|| shard.service::<ShardAclCache>().of(&shard.acls())),
+                acls: (!is_super_user).then(|| shard.acl_cache.of(&shard.acls())),
             }
         }))
     }

@@ -17,7 +17,6 @@ pub(crate) mod dispatch;
 mod drain;
 mod pending_logins;
 pub mod registry;
-pub(crate) mod response_queue;
 mod secure;
 mod shard_affinity;
 mod stalls;
@@ -41,13 +40,13 @@ use ring::net::{BytesOrFileSliceToSend, TcpStream};
 use security::principal::KafkaPrincipal;
 
 use crate::connection::authentication::{SaslAuthenticator, SaslFrameServeDecision};
-use crate::connection::dispatch::RequestAdmissionGuards;
-use crate::connection::response_queue::ResponseQueue;
+use crate::connection::dispatch::{Dispatcher, RequestAdmissionGuards};
 use crate::connection::secure::ConnectionReaderSaslState;
 use crate::connection::shard_affinity::ShardAffinity;
-use crate::handlers::{self, RequestOrdering};
+use crate::handlers::{self, Pass, RequestOrdering};
 use crate::request::ConnectionCloseReason;
 use crate::request::frame::FrameReader;
+use crate::request::response_queue::ResponseQueue;
 use crate::shard::memory_admission::LARGE_REQUEST_BYTES;
 use crate::shard::{Shard, ShardId};
 use crate::transport::{PlaintextOrTlsSocket, TransportError};
@@ -69,6 +68,8 @@ pub struct ClientConnection {
     changes: Cell<u64>,
     /// The number of requests up to the last one with [`RequestOrdering::Appends`].
     appends: Cell<u64>,
+    /// The number of requests up to the last Fetch. The next one may continue its session.
+    fetches: Cell<u64>,
     last_active: Cell<Instant>,
     partial: Cell<bool>,
     sending: Cell<bool>,
@@ -145,6 +146,7 @@ impl ClientConnection {
             responses: Rc::default(),
             changes: Cell::new(0),
             appends: Cell::new(0),
+            fetches: Cell::new(0),
             last_active: Cell::new(ring::timer::now()),
             partial: Cell::new(false),
             sending: Cell::new(false),
@@ -166,8 +168,10 @@ impl ClientConnection {
         // One that was closed on its arrival does not serve the request that moved with it.
         if self.reason.borrow().is_none() {
             let writer = self.write_responses();
-            let reader = self.read_requests(&shard);
+            let dispatcher = Dispatcher::new(&shard);
+            let reader = self.read_requests(&shard, &dispatcher);
             ring::event::first_of(reader, writer).await;
+            dispatcher.abandon_fetches(&self);
         }
         let counted = self.counted.take();
         if let Some(to) = self.moves_to.get() {
@@ -234,7 +238,11 @@ impl ClientConnection {
         !is_busy && self.throttle.planned_end().is_none() && !shard.is_stopping()
     }
 
-    async fn read_requests(self: &Rc<Self>, shard: &Rc<Shard>) -> Option<()> {
+    async fn read_requests(
+        self: &Rc<Self>,
+        shard: &Rc<Shard>,
+        dispatcher: &Dispatcher,
+    ) -> Option<()> {
         let mut frames = Vec::new();
         let mut priority = None;
         let mut affinity = ShardAffinity::default();
@@ -260,7 +268,7 @@ impl ClientConnection {
                     return None;
                 }
                 if !shard.is_stopping() && self.authenticate(shard, &mut sasl, &frame).await {
-                    self.begin(shard, frame, times).await;
+                    self.begin(shard, dispatcher, &frame, times).await;
                 }
             }
             self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
@@ -347,13 +355,27 @@ impl ClientConnection {
 
     /// Starts a request. A large one waits for its permit and is served alone, since it is served
     /// in several steps. Others wait for earlier requests as their [`RequestOrdering`] requires.
-    async fn begin(self: &Rc<Self>, shard: &Rc<Shard>, frame: Bytes, times: QueuedRequestTimes) {
-        let handlers = handlers::of(shard);
-        let weight = dispatch::weight_bytes(handlers, &frame);
+    async fn begin(
+        self: &Rc<Self>,
+        shard: &Shard,
+        dispatcher: &Dispatcher,
+        frame: &Bytes,
+        times: QueuedRequestTimes,
+    ) {
+        let head = match dispatcher.read_head(frame) {
+            Ok(head) => head,
+            Err(reason) => {
+                return self
+                    .responses
+                    .reserve()
+                    .fill(Err(ConnectionCloseReason(reason)));
+            }
+        };
+        let weight = head.weight_bytes();
         if weight < LARGE_REQUEST_BYTES {
             let mut admitted = RequestAdmissionGuards::default();
             let mut next_may_begin = None;
-            let order = dispatch::order_of(handlers, &frame);
+            let order = head.order();
             match order {
                 RequestOrdering::Free
                 | RequestOrdering::Appends
@@ -368,6 +390,11 @@ impl ClientConnection {
                 }
             }
             let number = self.responses.begun() + 1;
+            if head.api.pass == Some(Pass::Fetch) {
+                self.responses
+                    .wait_for_responses(self.fetches.replace(number))
+                    .await;
+            }
             match order {
                 RequestOrdering::Free | RequestOrdering::Reads | RequestOrdering::ReadsLogs => {}
                 RequestOrdering::Appends => self.appends.set(number),
@@ -378,7 +405,7 @@ impl ClientConnection {
                 }
                 RequestOrdering::Changes | RequestOrdering::ChangesLogs => self.changes.set(number),
             }
-            dispatch::begin(shard, self, frame, times, admitted);
+            dispatcher.begin(self, head, times, admitted);
             if let Some(next_may_begin) = next_may_begin {
                 next_may_begin.await;
             }
@@ -392,15 +419,16 @@ impl ClientConnection {
             permit: Some(permit),
             next: None,
         };
-        dispatch::begin(shard, self, frame, times, admitted);
+        dispatcher.begin(self, head, times, admitted);
         self.responses.wait_below(1).await;
     }
 
     async fn write_responses(&self) {
+        let mut responses = Vec::new();
         loop {
             let mut pieces: Vec<BytesOrFileSliceToSend> = Vec::new();
             let mut close = None;
-            let mut responses = self.responses.ready().await;
+            self.responses.ready(&mut responses).await;
             for queued in &mut responses {
                 if let Some(times) = &mut queued.times {
                     times.begin_sending();
@@ -426,7 +454,7 @@ impl ClientConnection {
                 // The send time of these requests ends at the latest reading.
                 ring::timer::read_clock();
             }
-            drop(responses);
+            responses.clear();
             self.sending.set(false);
             self.last_active.set(ring::timer::now());
             if let Some(reason) = close {

@@ -23,9 +23,6 @@ use crate::transaction::{ProduceTransaction, Verification};
 
 /// The server implements it, and gives it to each shard as a service.
 pub trait Handlers {
-    /// The row of an API that any kind of node serves. It states the order and the memory of requests.
-    fn api(&self, key: ApiKey) -> Option<ApiDispatchTableEntry>;
-
     /// The row with which this node serves a request, or the reason for closing the connection.
     fn enabled_api(
         &self,
@@ -89,11 +86,20 @@ pub type RunningRequestHandler = Pin<Box<dyn Future<Output = RequestOutcome>>>;
 #[derive(Clone, Copy)]
 pub struct ApiDispatchTableEntry {
     pub handler: RequestHandler,
+    /// What serves its usual requests without a task, in place of the handler.
+    pub pass: Option<Pass>,
     /// The earlier requests of the connection that it waits for.
     pub order: RequestOrdering,
     /// How its memory is estimated.
     pub weight: RequestMemoryEstimationMethod,
     pub forwarding: KraftControllerForwarding,
+}
+
+/// The parts of the data path that serve requests in one pass over lists.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Pass {
+    Produce,
+    Fetch,
 }
 
 /// The basis for estimating the memory of a request.

@@ -1,9 +1,8 @@
 //! The data path: shards with their connections and partitions, Produce, Fetch and the replica fetcher.
 //!
-//! - A produce request: `connection` → `request/frame` → `connection/dispatch` → `produce` →
-//!   `shard_requests/split_by_shard` (→ `shard/messaging` to the owning shard) → `shard_requests/append_records` →
-//!   `partition` → engine, and back through `connection/response_queue`.
-//! - A fetch: `fetch` → `shard_requests/fetch_records` → log slices, which the connection sends from the files.
+//! - A produce request: `connection` → `request/frame` → `connection/dispatch` → `produce` (→ `shard/lists` to the owning
+//!   shard) → `shard_requests/append_records` → `partition` → engine, and back through `request/response_queue`.
+//! - A fetch: `fetch` → `shard_requests/fetch_records` → slices of logs, which the connection sends without copying.
 //! - A follower: `replica_fetcher` → `partition/append_as_follower`.
 //!
 //! Must not know controllers, coordinators or other handlers. It reaches them through `handlers` and

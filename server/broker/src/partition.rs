@@ -4,7 +4,7 @@
 //! The steps of a produce with acks=all, after `shard_requests/append_records`:
 //! 1. `admit_acks_all` rejects it unless enough replicas are in sync.
 //! 2. `append_as_leader` validates the batches and queues them.
-//! 3. `write_appends` writes them; with `flush.messages` they then wait for `flush_log`.
+//! 3. The shard's `log_writer` writes them with those of other partitions (`write_appends`); with `flush.messages` they then wait for `flush_log`.
 //! 4. The append waits in `pending_appends`, while `waiting_fetches` wakes the followers' fetches.
 //! 5. Their next fetches reach `advance_high_watermark`, which acknowledges it.
 //!
@@ -15,15 +15,16 @@ mod admit_acks_all;
 mod advance_high_watermark;
 pub mod append_as_follower;
 mod append_as_leader;
+pub(crate) mod changes;
 mod compaction;
 pub(crate) mod delete_records;
-pub(crate) mod fetch_session_changes;
 pub mod fetch_watcher;
 mod flush_log;
 pub(crate) mod follower_next_step;
 mod hand_over_high_watermark;
 pub mod kafka_error;
 mod log_ownership;
+pub mod log_writer;
 mod pending_appends;
 mod replace_log;
 pub mod replica_metrics;
@@ -60,6 +61,7 @@ use engine::TopicPartition;
 use engine::append::RecordError;
 use engine::log::Log;
 use log_ownership::PartitionLogHolder;
+use log_writer::LogWriter;
 use node::TopicIdPartition;
 use node::metrics::topics::TopicCounters;
 use pending_appends::UnacknowledgedAppends;
@@ -139,10 +141,20 @@ pub struct DelayedProduce {
     pub acks: Acks,
     /// When an acks=all wait ends with REQUEST_TIMED_OUT.
     pub deadline: Instant,
-    /// The outcomes of the request.
-    pub gather: Rc<ResultCollector<AppendOutcome>>,
-    /// The index of this partition's outcome.
+    pub gather: Rc<dyn AppendOutcomes>,
+    /// Identifies the append there.
     pub slot: usize,
+}
+
+/// What gets the outcomes of appends. It may use their partitions again at once.
+pub trait AppendOutcomes {
+    fn put(self: Rc<Self>, slot: usize, outcome: AppendOutcome);
+}
+
+impl AppendOutcomes for ResultCollector<AppendOutcome> {
+    fn put(self: Rc<Self>, slot: usize, outcome: AppendOutcome) {
+        ResultCollector::put(&self, slot, outcome);
+    }
 }
 
 /// The arguments of [`Partition::open`] that do not come from the metadata.
@@ -163,6 +175,7 @@ pub struct Partition {
     pub counters: Rc<TopicCounters>,
     pub restoration: restoration::Restoration,
     state: RefCell<PartitionMutableState>,
+    log_writer: Rc<LogWriter>,
     /// Notified when a task has ended its turn, so that a condition of [`Partition::wait_until`] may hold.
     task_ended: LocalNotify,
     /// Notified when the number of waiting appends reaches that in [`LogFlushTaskState::Lingering`].
@@ -215,6 +228,7 @@ impl Partition {
         opening: OpenPartitionArgs<'_>,
         me: BrokerId,
         metadata: &PartitionImage,
+        log_writer: Rc<LogWriter>,
     ) -> Rc<Partition> {
         let (key, settings, mut log) = (opening.key, opening.settings, opening.log);
         if let Some(removal) = log.take_removed_files() {
@@ -259,6 +273,7 @@ impl Partition {
             counters,
             restoration: restoration::Restoration::of(metadata),
             state: RefCell::new(state),
+            log_writer,
             task_ended: LocalNotify::new(),
             linger_ended: LocalNotify::new(),
             is_watched: Cell::new(false),
@@ -271,12 +286,9 @@ impl Partition {
         state.min_insync_replicas = settings.min_insync_replicas;
         state.conversion = settings.conversion;
         state.throttled = ReplicaThrottleFlags::new(&settings.throttled, &self.key);
-        let start = state.log.get().map(Log::log_start_offset);
         state.log.set_config(Arc::new(settings.log.clone()));
-        // The end of tiering raises it.
-        if state.log.get().map(Log::log_start_offset) != start {
-            state.fetches.mark_changed();
-        }
+        // The end of tiering raises the log start, and old clients may be refused now.
+        state.fetches.mark_changed();
         drop(state);
         self.on_replica_progress(|leader| {
             leader.require(settings.min_insync_replicas);

@@ -1,70 +1,55 @@
-//! Produce: sends the batches to the shards that own their partitions, and responds when all are
-//! done (KIP-98, KIP-467, KIP-516, KIP-890, KIP-951).
+//! Produce: passes each batch to the shard that owns its partition, and responds when all have their outcomes (KIP-98,
+//! KIP-467, KIP-516, KIP-890, KIP-951).
 //!
 //! The steps of a produce with acks=all:
-//! 1. This handler checks the request, and `shard_requests/split_by_shard` splits it by shard.
-//! 2. `shard_requests/append_records` rejects a partition that this node does not lead with `min.insync.replicas` in sync.
-//! 3. `partition/append_as_leader` checks the batches and queues them in the log.
-//! 4. `partition/write_appends` writes the queue at the end of the shard's turn, and wakes the followers' fetches.
-//! 5. The followers append the records and fetch again (`replica_fetcher` lists those steps).
-//! 6. With the last of these fetches `partition/advance_high_watermark` advances the high watermark.
-//! 7. `partition/pending_appends` gets the result from `Leader::outcome`. The response follows the last partition's.
+//! 1. [`Produces::begin`] lets `check` decide about the request and each partition. The request becomes a row of a slab.
+//! 2. Batches for another shard go there in its list of this turn. Those of this shard are appended at once.
+//! 3. `shard_requests/append_records` rejects a partition that this node does not lead with `min.insync.replicas` in sync.
+//! 4. `partition/append_as_leader` checks the batches and queues them in the log.
+//! 5. `partition/log_writer` writes all queues at the end of the turn, and wakes the followers' fetches.
+//! 6. The followers append the records and fetch again (`replica_fetcher` lists those steps).
+//! 7. With the last of these fetches `partition/advance_high_watermark` advances the high watermark.
+//! 8. `partition/pending_appends` puts the outcome into the row. With the last one `respond` writes the response.
+//!
+//! A request needs no task, and a partition no allocation. Large requests and transactions are served `in_steps`.
 
+mod check;
 mod check_records;
+mod in_steps;
 mod respond;
 
-use std::borrow::Cow;
-use std::rc::Rc;
+use std::cell::{OnceCell, RefCell};
+use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
-use controller::image::MetadataImage;
-use coordinator::state_machine::ProducerIdAndEpoch;
-use coordinator::transaction::TransactionVersion;
-use engine::append::AppendOrigin;
-use node::TopicIdPartition;
-use node::state::rejected_first_batches::{ProducedBatch, ProducedTopic};
-use protocol::batch::BatchHeader;
 use protocol::error::ErrorCode;
-use protocol::ids::{PartitionIndex, Uuid};
-use protocol::messages::produce::PartitionProduceData;
-use protocol::messages::produce::in_frame::{ProduceRequest, TopicProduceData};
-use protocol::topic_name;
+use protocol::messages::produce::in_frame::ProduceRequest;
+use slab::Slab;
 
-use self::check_records::usable_records;
-use self::respond::Response;
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use self::check::Checker;
+use crate::authorizer::RequestAuthorizer;
 use crate::handlers::{
-    ApiDispatchTableEntry, KraftControllerForwarding, RequestMemoryEstimationMethod,
+    ApiDispatchTableEntry, KraftControllerForwarding, Pass, RequestMemoryEstimationMethod,
     RequestOrdering,
 };
-use crate::partition::{Acks, AppendOutcome};
-use crate::partition_walker::{PartitionWalker, Step, TopicLookup, yield_between_steps};
-use crate::request::{ApiRequest, RequestOutcome};
-use crate::request_fields::{authorized_topic, partition_key};
-use crate::shard::Shard;
-use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
-use crate::shard_requests::split_by_shard::PartitionsByShard;
-use crate::transaction::ProduceTransaction;
-use crate::transactional_append;
+use crate::partition::{Acks, AppendOutcome, AppendOutcomes, DelayedProduce};
+use crate::request::ApiRequest;
+use crate::request::response_queue::PendingResponse;
+use crate::shard::lists::Lists;
+use crate::shard::services::PerShardService;
+use crate::shard::{Shard, ShardId};
+use crate::shard_requests::append_records::PartitionToAppend;
 
-/// The first version that supports TRANSACTION_ABORTABLE.
-const ABORTABLE_SINCE: i16 = 11;
-
-/// The first version that adds its partitions to the transaction.
-const ADDS_SINCE: i16 = 12;
-
-/// The first version that has the ids of topics instead of their names.
-const TOPIC_ID_SINCE: i16 = 13;
-
-/// Clients with this id may write to internal topics, as in Kafka.
-const ADMIN_CLIENT_ID: &str = "__admin_client";
+/// The number of outcomes that the unused lists of a shard may have room for.
+const SPARE_OUTCOMES_MAX: usize = 16 * 1024;
 
 /// The row of Produce in the table of APIs. It is here so that the handler is compiled with the data path.
 pub static API: ApiDispatchTableEntry = ApiDispatchTableEntry {
     handler: |shard, request| {
         let authorizer = RequestAuthorizer::new(&shard, &request);
-        Box::pin(handle(shard, request, authorizer))
+        Box::pin(in_steps::handle(shard, request, authorizer))
     },
+    pass: Some(Pass::Produce),
     order: RequestOrdering::Appends,
     weight: RequestMemoryEstimationMethod::Elements(|decoder, version| {
         ProduceRequest::decode(decoder, version).is_ok()
@@ -72,229 +57,189 @@ pub static API: ApiDispatchTableEntry = ApiDispatchTableEntry {
     forwarding: KraftControllerForwarding::Never,
 };
 
-async fn handle(
-    shard: Rc<Shard>,
-    request: ApiRequest,
-    authorizer: RequestAuthorizer,
-) -> RequestOutcome {
-    let body = request.body(ProduceRequest::decode)?;
-    let produce = Produce::check(&shard, &request, &authorizer, &body).await;
-    let image = shard.image();
-    let mut response = Response::begin(&request, &image, &body);
-    let (mut name, mut id, mut topic) = (Cow::Borrowed(""), Uuid::ZERO, Ok(None));
-    let mut walker = PartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
-    loop {
-        let chunk = walker.clone();
-        let mut partitions = PartitionsByShard::default();
-        for step in walker.chunk() {
-            match step {
-                Step::Topic(next) => {
-                    topic = produce.check_topic(&authorizer, &image, &next);
-                    (name, id) = (next.name, next.topic_id);
-                }
-                Step::Partition(part) => match produce.check_partition((&name, id), topic, &part) {
-                    Ok(part) => partitions.add(shard.owner(&part.key), part),
-                    Err(rejected) => partitions.add_result(rejected),
-                },
-                Step::End => {}
-            }
-        }
-        let outcomes = produce.append(partitions).await;
-        for step in chunk.with_results(outcomes) {
-            response.add(step);
-        }
-        if walker.is_done() {
-            return response.finish();
-        }
-        ring::yield_now().await;
-    }
+/// The produce requests of one shard's connections.
+pub struct Produces {
+    shard: Weak<Shard>,
+    waiting: RefCell<Slab<Waiting>>,
+    spare: RefCell<Vec<Vec<AppendOutcome>>>,
+    lists: Rc<Lists<Row>>,
 }
 
-/// What all partitions of a request have in common.
-struct Produce<'a> {
-    shard: &'a Rc<Shard>,
-    request: &'a ApiRequest,
-    /// An error rejects all partitions.
-    acks: Result<Acks, ErrorCode>,
-    transaction: Option<ProduceTransaction>,
-    origin: AppendOrigin,
+impl PerShardService for OnceCell<Rc<Produces>> {}
+
+struct Waiting {
+    /// In the order of the request.
+    outcomes: Vec<AppendOutcome>,
+    missing: usize,
+    /// `None` while its partitions are passed on.
+    request: Option<(ApiRequest, PendingResponse)>,
+}
+
+/// What goes from one shard to another.
+enum Row {
+    Append(Append),
+    Outcome(Place, AppendOutcome),
+}
+
+struct Append {
+    part: PartitionToAppend,
+    acks: Acks,
     deadline: Instant,
+    stall_max: Option<Duration>,
+    place: Place,
 }
 
-impl<'a> Produce<'a> {
-    async fn check(
-        shard: &'a Rc<Shard>,
-        request: &'a ApiRequest,
-        authorizer: &RequestAuthorizer,
-        body: &ProduceRequest<'_>,
-    ) -> Self {
-        let mut acks = match body.acks {
-            0 => Ok(Acks::None),
-            1 => Ok(Acks::Leader),
-            -1 => Ok(Acks::All),
-            _ => Err(ErrorCode::InvalidRequiredAcks),
-        };
-        let mut transaction = None;
-        if acks.is_ok() {
-            match transaction_of(authorizer, body, request.version()).await {
-                Ok(found) => transaction = found,
-                Err(error) => acks = Err(error),
-            }
-        }
-        // The first batch of a transaction in a partition is verified, unless this is disabled.
-        let origin = match &transaction {
-            Some(transaction) if !transaction.needs_coordinator(shard) => {
-                AppendOrigin::VerifiedClient
-            }
-            _ => AppendOrigin::Client,
-        };
-        let deadline = ring::timer::now() + Duration::from_millis(body.timeout_ms.max(0) as u64);
-        Produce {
-            shard,
-            request,
-            acks,
-            transaction,
-            origin,
-            deadline,
-        }
-    }
+/// Where an outcome belongs: a shard, the key of a request there, and the number of a partition in it.
+#[derive(Clone, Copy)]
+struct Place(usize);
 
-    fn check_topic<'i>(
-        &self,
-        authorizer: &RequestAuthorizer,
-        image: &'i MetadataImage,
-        topic: &TopicProduceData<'_>,
-    ) -> TopicLookup<'i> {
-        self.acks?;
-        if self.request.version() < TOPIC_ID_SINCE {
-            return authorized_topic(authorizer, AclOperation::Write, image, &topic.name);
-        }
-        let known = image.topic_by_id(topic.topic_id);
-        let known = known.ok_or(ErrorCode::UnknownTopicId)?;
-        authorizer.check(AclOperation::Write, AclResource::Topic(&known.name))?;
-        Ok(Some(known))
-    }
-
-    fn check_partition(
-        &self,
-        name_or_id: (&str, Uuid),
-        topic: TopicLookup<'_>,
-        part: &PartitionProduceData<'_>,
-    ) -> Result<PartitionToAppend, AppendOutcome> {
-        let key = key_of(self.request, topic, part)
-            .map_err(|error| reject_partition(self.shard, name_or_id, part, error))?;
-        let records = usable_records(self.request.version(), part)?;
-        Ok(PartitionToAppend {
-            key,
-            batches: self.request.frame.slice_ref(records),
-            origin: self.origin,
+impl Produces {
+    pub fn of(shard: &Rc<Shard>) -> &Rc<Produces> {
+        shard.service::<OnceCell<Rc<Produces>>>().get_or_init(|| {
+            Rc::new(Produces {
+                shard: Rc::downgrade(shard),
+                waiting: RefCell::default(),
+                spare: RefCell::default(),
+                lists: Lists::start(shard, |there, list| {
+                    let this = Produces::of(there);
+                    this.lists.drain(list, |row| match row {
+                        Row::Append(append) => this.append(there, append),
+                        Row::Outcome(place, outcome) => this.complete(there, place, outcome),
+                    });
+                }),
+            })
         })
     }
 
-    /// Has the owning shards append, and returns the outcomes in the order of the request.
-    async fn append(
-        &self,
-        partitions: PartitionsByShard<PartitionToAppend, AppendOutcome>,
-    ) -> Vec<AppendOutcome> {
-        let shard = self.shard;
-        let request = |partitions| AppendShardRequest {
-            acks: self.acks.expect("no shard is asked if all are rejected"),
-            deadline: self.deadline,
-            stall_max: shard.node.directories.stall_max(),
-            partitions,
+    /// Starts a request that is not large and has no transactional id.
+    pub fn begin(self: &Rc<Self>, shard: &Shard, request: ApiRequest, response: PendingResponse) {
+        let body = match request.body(ProduceRequest::decode) {
+            Ok(body) => body,
+            Err(reason) => return response.complete(Err(reason)),
         };
-        let Some(transaction) = &self.transaction else {
-            return partitions.gather(shard, request).await;
-        };
-        // A request of several chunks is served alone.
-        let placed = || self.request.let_next_begin();
-        let append = transactional_append::append(shard, transaction, partitions, request, placed);
-        Box::pin(append).await
-    }
-}
-
-/// Returns the transaction of a request's transactional batches, if there are any. They must have
-/// the same producer, and the request a transactional id that the client may write.
-async fn transaction_of(
-    authorizer: &RequestAuthorizer,
-    body: &ProduceRequest<'_>,
-    version: i16,
-) -> Result<Option<ProduceTransaction>, ErrorCode> {
-    let mut writer = None;
-    let walk = PartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
-    for (n, step) in walk.enumerate() {
-        if let Step::Partition(part) = step
-            && let Some(producer) = transactional_producer(&part)
+        let authorizer = RequestAuthorizer::new(shard, &request);
+        let mut checker = Checker::new(shard, &request, &authorizer, &body);
+        let mut count = 0;
+        for part in body
+            .topic_data
+            .iter()
+            .flat_map(|it| it.partition_data.iter())
         {
-            if writer.is_none() {
-                let id = body.transactional_id.as_deref();
-                let id = id.ok_or(ErrorCode::TransactionalIdAuthorizationFailed)?;
-                authorizer.check(AclOperation::Write, AclResource::TransactionalId(id))?;
-            }
-            if *writer.get_or_insert(producer) != producer {
-                return Err(ErrorCode::InvalidProducerIdMapping);
+            checker.find_transaction(&part);
+            count += 1;
+        }
+        let key = self.add_waiting(count);
+        let (mut number, stall_max) = (0, shard.node.directories.stall_max());
+        for topic in body.topic_data.iter() {
+            let topic_check = checker.topic(&topic);
+            for part in topic.partition_data.iter() {
+                let place = Place::new(shard.id, key, number);
+                number += 1;
+                let (owner, part) = match checker.partition(&topic_check, &part) {
+                    Ok(checked) => checked,
+                    Err(rejected) => {
+                        self.complete(shard, place, rejected);
+                        continue;
+                    }
+                };
+                let append = Append {
+                    part,
+                    acks: checker.acks(),
+                    deadline: checker.deadline,
+                    stall_max,
+                    place,
+                };
+                match owner == shard.id {
+                    true => self.append(shard, append),
+                    false => self.lists.add(owner, Row::Append(append)),
+                }
             }
         }
-        yield_between_steps(n).await;
+        drop(checker);
+        self.waiting.borrow_mut()[key].request = Some((request, response));
+        self.respond_if_complete(shard, key);
     }
-    let Some(producer) = writer else {
-        return Ok(None);
-    };
-    let id = body.transactional_id.as_deref();
-    Ok(Some(ProduceTransaction {
-        transactional_id: id.unwrap_or_default().into(),
-        producer,
-        supports_abortable: version >= ABORTABLE_SINCE,
-        version: TransactionVersion::of_request(version, ADDS_SINCE),
-    }))
-}
 
-fn transactional_producer(part: &PartitionProduceData<'_>) -> Option<ProducerIdAndEpoch> {
-    let records = part.records.as_ref().and_then(|records| records.bytes())?;
-    let header = BatchHeader::parse(records).ok()?;
-    let producer = ProducerIdAndEpoch {
-        id: header.producer_id,
-        epoch: header.producer_epoch,
-    };
-    (header.attributes.is_transactional() && header.has_producer()).then_some(producer)
-}
-
-fn key_of(
-    request: &ApiRequest,
-    topic: TopicLookup<'_>,
-    part: &PartitionProduceData<'_>,
-) -> Result<TopicIdPartition, ErrorCode> {
-    let known = topic?;
-    let key = partition_key(known, part.index)?;
-    // Only coordinators write to internal topics, whose content they keep in memory.
-    let is_internal = known.is_some_and(|known| topic_name::is_internal(&known.name));
-    if is_internal && request.client_id() != ADMIN_CLIENT_ID {
-        return Err(ErrorCode::InvalidTopicException);
+    fn add_waiting(&self, partitions: usize) -> usize {
+        let mut outcomes = self.spare.borrow_mut().pop().unwrap_or_default();
+        outcomes.resize(partitions, AppendOutcome::rejected(ErrorCode::None));
+        self.waiting.borrow_mut().insert(Waiting {
+            outcomes,
+            missing: partitions,
+            request: None,
+        })
     }
-    Ok(key)
-}
 
-fn reject_partition(
-    shard: &Shard,
-    (name, id): (&str, Uuid),
-    part: &PartitionProduceData<'_>,
-    error: ErrorCode,
-) -> AppendOutcome {
-    if matches!(
-        error,
-        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
-    ) && let Some(bytes) = part.records.as_ref().and_then(|it| it.bytes())
-    {
-        let batch = ProducedBatch {
-            topic: match id.is_zero() {
-                true => ProducedTopic::Name(name),
-                false => ProducedTopic::Id(id),
-            },
-            partition: PartitionIndex(part.index),
-            bytes,
+    /// On the shard that owns the partition.
+    fn append(self: &Rc<Self>, shard: &Shard, append: Append) {
+        let wait = DelayedProduce {
+            acks: append.acks,
+            deadline: append.deadline,
+            gather: self.clone(),
+            slot: append.place.0,
         };
-        let now = ring::timer::now();
-        shard.node.first_batches.on_rejected(batch, error, now);
+        append.part.append(shard, append.stall_max, wait);
     }
-    AppendOutcome::rejected(error)
+
+    /// On the shard of the request.
+    fn complete(&self, shard: &Shard, place: Place, outcome: AppendOutcome) {
+        let mut all = self.waiting.borrow_mut();
+        let waiting = &mut all[place.key()];
+        waiting.outcomes[place.number()] = outcome;
+        waiting.missing -= 1;
+        drop(all);
+        self.respond_if_complete(shard, place.key());
+    }
+
+    fn respond_if_complete(&self, shard: &Shard, key: usize) {
+        let mut all = self.waiting.borrow_mut();
+        if all[key].missing > 0 {
+            return;
+        }
+        let Some((request, response)) = all[key].request.take() else {
+            return;
+        };
+        let mut outcomes = all.remove(key).outcomes;
+        let write = || respond::whole(shard, &request, outcomes.drain(..));
+        response.complete(request.quotas.measure(&shard.quotas, write));
+        let mut spare = self.spare.borrow_mut();
+        if (spare.len() + 1) * outcomes.capacity() <= SPARE_OUTCOMES_MAX {
+            spare.push(outcomes);
+        }
+    }
+}
+
+impl AppendOutcomes for Produces {
+    fn put(self: Rc<Self>, slot: usize, outcome: AppendOutcome) {
+        let (place, Some(shard)) = (Place(slot), self.shard.upgrade()) else {
+            return;
+        };
+        match place.shard() {
+            own if own == shard.id => self.complete(&shard, place, outcome),
+            other => self.lists.add(other, Row::Outcome(place, outcome)),
+        }
+    }
+}
+
+/// Shards and the partitions of a request that is not large need 16 bits each.
+impl Place {
+    fn new(shard: ShardId, key: usize, number: usize) -> Place {
+        assert!(
+            (shard.0 | number) >> 16 == 0,
+            "partition {number} on {shard:?}"
+        );
+        Place(key << 32 | shard.0 << 16 | number)
+    }
+
+    fn key(self) -> usize {
+        self.0 >> 32
+    }
+
+    fn shard(self) -> ShardId {
+        ShardId(usize::from((self.0 >> 16) as u16))
+    }
+
+    fn number(self) -> usize {
+        usize::from(self.0 as u16)
+    }
 }

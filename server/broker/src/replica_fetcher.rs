@@ -3,11 +3,10 @@
 //!
 //! The steps of a follower's fetch, in `fetch_loop`:
 //! 1. Follower: `fetch_request` names the partitions whose log end has changed.
-//! 2. Leader: `fetch/follower_session` finds the session, and `shard_requests/follower_fetch_sessions` its
-//!    changed partitions.
-//! 3. Leader: `fetch_partition` in `shard_requests/fetch_records` checks the epoch, compares the logs and plans the read.
+//! 2. Leader: `fetch` finds the session, and reads its changed partitions as it does for a consumer.
+//! 3. Leader: `shard_requests/fetch_records` checks the epoch, compares the logs and finds the records.
 //!    Its step `commit_replicated` advances the high watermark to what the followers have.
-//! 4. Leader: without records the fetch waits in `partition/waiting_fetches`, and is then read again.
+//! 4. Leader: without records the fetch waits until `partition/waiting_fetches` wakes it, and then reads again.
 //! 5. Follower: `fetch_response` gets the next step from `partition/follower_next_step`.
 //!    `partition/append_as_follower` appends the batches and takes the leader's high watermark, or
 //!    `partition/truncate_log` cuts a log that diverges. `skip_tiered` restarts one that ends below the leader's local start.
@@ -92,7 +91,7 @@ impl ReplicaFetcherManager {
     fn start(&self, shard: &Rc<Shard>, leader: BrokerId, partition: &Rc<Partition>) {
         let mut by_leader = self.by_leader.borrow_mut();
         let fetcher = by_leader.entry(leader).or_insert_with(|| {
-            let fetcher = ReplicaFetcher::new(leader);
+            let fetcher = ReplicaFetcher::new(leader, shard.config.replication.fetch_backoff);
             ring::spawn(fetcher.clone().run(shard.clone()));
             fetcher
         });

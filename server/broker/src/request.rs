@@ -1,6 +1,7 @@
 //! A request with its frame and header, and the encoding of its response.
 
 pub mod frame;
+pub mod response_queue;
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -29,6 +30,8 @@ const TEXTS_BASE_BYTES: usize = 1024 * 1024;
 const TEXTS_PER_FRAME_BYTE: usize = 4;
 /// The usual size of responses without records.
 const RESPONSE_BYTES_USUAL: usize = 512;
+/// A partition in a response to Produce or Fetch is smaller, without its records.
+const PARTITION_BYTES_USUAL: usize = 48;
 /// The memory of smaller responses is not counted.
 const CHARGED_BYTES_MIN: usize = 16 * 1024;
 /// The memory budget of a request that is decoded completely, including its response: a multiple of the
@@ -162,13 +165,12 @@ impl ApiRequest {
         self.respond_with_slices(body, encode, no_slice)
     }
 
-    /// Encodes the response. Its external record sets are sent from files; `slice` returns the piece of a
-    /// token.
+    /// Encodes the response. Its external record sets are not copied; `slice` adds the pieces of a token.
     pub fn respond_with_slices<T>(
         &self,
         body: &T,
         encode: impl FnOnce(&T, &mut WireEncoder, i16) -> Result<(), EncodeError>,
-        slice: impl FnMut(u64) -> BytesOrFileSliceToSend,
+        slice: impl FnMut(u64, &mut Vec<BytesOrFileSliceToSend>),
     ) -> RequestOutcome {
         let mut encoder = self.begin_response();
         // The encoder keeps the first error.
@@ -178,7 +180,13 @@ impl ApiRequest {
 
     /// Begins a response with its header, for bodies that are encoded element by element.
     pub fn begin_response(&self) -> WireEncoder {
-        let mut encoder = WireEncoder::with_capacity(RESPONSE_BYTES_USUAL);
+        self.begin_response_of(0)
+    }
+
+    /// The same with room for this number of partitions.
+    pub fn begin_response_of(&self, partitions: usize) -> WireEncoder {
+        let mut encoder =
+            WireEncoder::with_capacity(RESPONSE_BYTES_USUAL + partitions * PARTITION_BYTES_USUAL);
         encoder.i32(0); // The size, filled in at the end.
         let header = ResponseHeader {
             correlation_id: self.correlation_id,
@@ -198,7 +206,7 @@ impl ApiRequest {
     pub fn finish_response_with_slices(
         &self,
         mut encoder: WireEncoder,
-        slice: impl FnMut(u64) -> BytesOrFileSliceToSend,
+        slice: impl FnMut(u64, &mut Vec<BytesOrFileSliceToSend>),
     ) -> RequestOutcome {
         self.quotas.complete(&mut encoder);
         let fits = i32::try_from(encoder.wire_len()).map_err(|_| EncodeError::TooLong);
@@ -249,7 +257,7 @@ impl AsRef<[u8]> for AccountedBytes {
 }
 
 /// Converts an encoded response. The memory of small ones is not counted.
-fn held(bytes: Vec<u8>, mut permit: Option<LargeRequestMemoryPermit>) -> Bytes {
+pub(crate) fn held(bytes: Vec<u8>, mut permit: Option<LargeRequestMemoryPermit>) -> Bytes {
     if bytes.capacity() < CHARGED_BYTES_MIN && permit.is_none() {
         return Bytes::from(bytes);
     }
@@ -268,13 +276,14 @@ fn held(bytes: Vec<u8>, mut permit: Option<LargeRequestMemoryPermit>) -> Bytes {
 }
 
 /// Unlike a closure it has one type in all responses, so that they share the code that completes them.
-fn no_slice(_token: u64) -> BytesOrFileSliceToSend {
+#[allow(clippy::ptr_arg, reason = "others add to the list")]
+fn no_slice(_token: u64, _pieces: &mut Vec<BytesOrFileSliceToSend>) {
     unreachable!("this response has no file slices")
 }
 
 fn pieces(
     encoded: EncodedFrame,
-    mut slice: impl FnMut(u64) -> BytesOrFileSliceToSend,
+    mut slice: impl FnMut(u64, &mut Vec<BytesOrFileSliceToSend>),
     permit: Option<LargeRequestMemoryPermit>,
 ) -> Vec<BytesOrFileSliceToSend> {
     let EncodedFrame { mut bytes, splices } = encoded;
@@ -289,7 +298,7 @@ fn pieces(
             pieces.push(BytesOrFileSliceToSend::Bytes(bytes.slice(at..splice.at)));
             at = splice.at;
         }
-        pieces.push(slice(splice.token));
+        slice(splice.token, &mut pieces);
     }
     if at < bytes.len() {
         bytes.advance(at);

@@ -5,12 +5,16 @@
 //!
 //! Invariant: a partition is on the shard that owns it (`partition_ownership`), and on no other.
 
+pub(crate) mod acl_cache;
 pub mod coordinator_partition;
+pub mod isr_changes;
+pub(crate) mod lists;
 pub(crate) mod memory_admission;
 pub mod messaging;
 pub mod partition_lifecycle;
 mod partition_ownership;
 pub mod role_change_hooks;
+pub(crate) mod routes;
 pub mod services;
 mod take_role;
 pub mod task_lock;
@@ -39,9 +43,13 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use ring::event::LocalNotify;
 
 use crate::partition::Partition;
+use crate::partition::log_writer::LogWriter;
+use crate::shard::acl_cache::AclCache;
+use crate::shard::isr_changes::ProposedIsrChanges;
 use crate::shard::memory_admission::{ExceedMemoryLimitPermit, LargeRequestMemoryQueue};
 use crate::shard::messaging::ShardOutbox;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
+use crate::shard::routes::Routes;
 use crate::shard::services::{OptionalService, PerShardService, PerShardServiceRegistry};
 use crate::shard::task_lock::ShardLocalAsyncMutex;
 
@@ -72,6 +80,8 @@ pub struct Shard {
     /// Admits large requests.
     pub admission: LargeRequestMemoryQueue,
     pub quotas: Rc<ShardQuotas>,
+    pub isr_changes: ProposedIsrChanges,
+    pub(crate) acl_cache: AclCache,
     /// Held while a task creates, opens or closes logs, so that a partition's directory is used by
     /// one task at a time.
     pub log_creation: ShardLocalAsyncMutex,
@@ -88,6 +98,8 @@ pub struct Shard {
     live_brokers: RefCell<Rc<[(BrokerId, BrokerEpoch)]>>,
     partitions: RefCell<TrustedKeyMap<TopicIdPartition, Rc<Partition>>>,
     owners: RefCell<PartitionOwnerTable>,
+    routes: RefCell<Routes>,
+    log_writer: Rc<LogWriter>,
     services: PerShardServiceRegistry,
     hooks: &'static [&'static dyn ReplicaRoleChangeListener],
     stopping: Cell<bool>,
@@ -119,6 +131,10 @@ impl Shard {
             outbox,
             admission: LargeRequestMemoryQueue::default(),
             quotas: Rc::new(quotas),
+            isr_changes: ProposedIsrChanges::default(),
+            acl_cache: AclCache::default(),
+            routes: RefCell::default(),
+            log_writer: Rc::default(),
             log_creation: ShardLocalAsyncMutex::default(),
             is_image_pending: Cell::new(false),
             metadata_offset: Cell::new(Offset(metadata_offset)),
@@ -166,6 +182,7 @@ impl Shard {
         self.quotas.set_image(&image);
         forget_deleted_topics(|id| image.topic_by_id(id).is_some());
         *self.image.borrow_mut() = own_image(self.id, image);
+        self.forget_routes();
         if live_brokers != *self.live_brokers.borrow() {
             for partition in self.partitions() {
                 partition.set_live_brokers(&live_brokers);

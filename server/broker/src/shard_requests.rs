@@ -4,12 +4,9 @@
 pub mod append_records;
 pub mod delayed_fetch;
 pub mod delete_records;
-mod fetch_after_writes;
 pub mod fetch_records;
 pub mod fetch_wakeups;
 pub mod fetch_watchers;
-pub mod follower_fetch_sessions;
-pub mod isr_changes;
 pub(crate) mod leader_throttle;
 pub mod offset_lookup;
 pub mod readable_replicas;

@@ -19,7 +19,7 @@ mod client_quotas;
 pub mod connection_throttle;
 pub(crate) mod mutation_quota;
 pub mod request_quotas;
-pub(crate) mod request_time;
+pub mod request_time;
 pub mod shard_quotas;
 #[cfg(test)]
 mod tests;

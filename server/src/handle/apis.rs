@@ -66,6 +66,7 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
         ($handler:path, $order:ident, $access:ident $(($($right:tt)*))? $(, $in_frame:path)?) => {
             ApiDispatchTableEntry {
                 handler: authorized!($handler, $access $(($($right)*))?),
+                pass: None,
                 order: RequestOrdering::$order,
                 weight: weight!($($in_frame)?),
                 forwarding: KraftControllerForwarding::Never,

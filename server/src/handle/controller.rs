@@ -27,6 +27,7 @@ pub fn own_api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
         ($handler:path, $($access:tt)*) => {
             ApiDispatchTableEntry {
                 handler: authorized!($handler, $($access)*),
+                pass: None,
                 order: RequestOrdering::Free,
                 weight: RequestMemoryEstimationMethod::Bytes,
                 forwarding: KraftControllerForwarding::Never,

@@ -10,7 +10,7 @@ use crate::handle::cluster::api_versions;
 use crate::handle::controller;
 
 /// The row of an API that any kind of node serves.
-pub fn of_any_node(key: ApiKey) -> Option<ApiDispatchTableEntry> {
+fn of_any_node(key: ApiKey) -> Option<ApiDispatchTableEntry> {
     api(key).or_else(|| controller::own_api(key))
 }
 
@@ -42,7 +42,13 @@ pub fn select(
         return Err(unsupported());
     }
     let of_controller = node.is_kraft_controller().then(|| controller::own_api(key));
-    Ok(of_controller.flatten().unwrap_or(api))
+    Ok(of_controller
+        .flatten()
+        .map_or(api, |own| ApiDispatchTableEntry {
+            order: api.order,
+            weight: api.weight,
+            ..own
+        }))
 }
 
 /// Whether the node serves an API: a broker in ZooKeeper mode has the APIs of Kafka in that mode,

@@ -25,10 +25,6 @@ use crate::handle::{controller, enabled_apis, forward};
 pub struct ServerHandlers;
 
 impl Handlers for ServerHandlers {
-    fn api(&self, key: ApiKey) -> Option<ApiDispatchTableEntry> {
-        enabled_apis::of_any_node(key)
-    }
-
     fn enabled_api(
         &self,
         node: &SharedNodeState,

@@ -1,4 +1,4 @@
-//! Takes back what only busy logs need: the tail cache of one without readers, and the reserved space of one that is
+//! Takes back what only busy logs need: the tails that nobody has read, and the reserved space of one that is
 //! quiet or whose disk gets full. Locks the program in memory when the first log is busy.
 
 use std::cell::RefCell;
@@ -29,10 +29,8 @@ pub async fn watch_forever(shard: Rc<Shard>) {
         {
             lock_program();
         }
-        partitions.retain(|partition| {
-            partition.drop_unused_cache();
-            partition.log().is_ok_and(|log| log.has_reserved_space())
-        });
+        engine::expire_copies();
+        partitions.retain(|it| it.log().is_ok_and(|log| log.has_reserved_space()));
         for (disk, partitions) in by_disk(partitions) {
             if checked.borrow().contains(&disk) {
                 continue;

@@ -10,8 +10,8 @@ pub use super::partition::Delivery;
 use broker::partition::fetch_watcher::FetchWatcher;
 use broker::shard::Shard;
 use broker::shard::messaging::{ShardRequest, ShardResponseSender};
-use broker::shard_requests::fetch_records::{FirstBatch, watch_for};
-use broker::shard_requests::fetch_watchers::{FetchWatchers, WakeAfter};
+use broker::shard_requests::fetch_records::FirstBatch;
+use broker::shard_requests::fetch_watchers::{FetchWatchers, WakeAfter, watch_for};
 use node::TopicIdPartition;
 use node::state::share_sessions::Session;
 

@@ -231,8 +231,7 @@ async fn run_shard(args: KraftControllerThreadArgs) {
     let (image, node) = (args.voter.image(), args.node);
     let voter = args.voter.start();
     let store = Box::new(KraftQuorumStore::new(voter.clone(), args.bootstrap));
-    let services =
-        shard_service_list::of_shard(METADATA_SHARD, &node, Some(store), None, Some(voter));
+    let services = shard_service_list::of_shard(METADATA_SHARD, Some(store), None, Some(voter));
     let (sender, mailbox) = ring::mailbox::channel(MAILBOX_MESSAGES_MAX);
     let outbox = ShardOutbox::new(METADATA_SHARD, vec![sender]);
     let shard: Rc<Shard> = Shard::new(METADATA_SHARD, node, outbox, image, services, &[]);

@@ -3,10 +3,12 @@
 
 mod consumer_tests;
 mod controller_tests;
+mod cost_tests;
 mod failure_tests;
 mod follower_tests;
 mod leader_tests;
 mod old_format_tests;
+mod session_tests;
 mod version_tests;
 
 use std::cell::{Cell, RefCell};
@@ -18,13 +20,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::connection::ClientConnection;
+use broker::fetch::Fetches;
+use broker::outbound::connection::BrokerConnection as Link;
+use broker::outbound::endpoint::endpoint_of;
 use broker::partition::result_collector::ResultCollector;
 use broker::partition::{Acks, AppendOutcome, DelayedProduce, Partition};
 use broker::request::frame::FrameReader;
 use broker::shard::messaging::MAILBOX_MESSAGES_MAX;
-use broker::shard::{METADATA_SHARD, Shard};
-use broker::shard_requests::fetch_records::{PartitionToFetch, ReadAttempt};
-use broker::shard_requests::follower_fetch_sessions::FollowerFetchShardRequest;
+use broker::shard::{METADATA_SHARD, Shard, ShardId};
 use bytes::Bytes;
 use cluster::inter_broker;
 use cluster::metadata::store::{self, MetadataStore};
@@ -73,19 +76,49 @@ const ONE: BrokerId = BrokerId(1);
 const TWO: BrokerId = BrokerId(2);
 const CONTROLLER: BrokerId = BrokerId(9);
 
-/// A node with one shard.
+/// No test waits for as long as this.
+const LATE: Duration = Duration::from_secs(20);
+
+/// A node whose shards all run on the test's thread.
 struct TestNode {
+    /// The first, which has all connections.
     shard: Rc<Shard>,
+    shards: Vec<Rc<Shard>>,
     connections: Rc<RefCell<Vec<Rc<ClientConnection>>>>,
     _directory: TempDir,
 }
 
 impl TestNode {
+    /// The only leader of some partitions.
+    async fn alone(partitions: i32, settings: &[(&str, &str)]) -> TestNode {
+        let listener = TcpListener::bind("127.0.0.1:0".parse().unwrap(), 16).unwrap();
+        let image = image(&[(ONE, listener.local_addr().unwrap().port())], partitions);
+        let node = TestNode::start(ONE, listener, &image, settings, partitions);
+        for index in (0..partitions).map(PartitionIndex) {
+            let (shard, partition) = node.owner_of(index.0);
+            let assignment = image.topic("t").unwrap().partition(index).unwrap();
+            let elected = Assignment {
+                leader_epoch: LeaderEpoch(1),
+                ..assignment.clone()
+            };
+            shard.update_role(&partition, &elected).await;
+        }
+        node
+    }
+
+    fn owner_of(&self, index: i32) -> (&Rc<Shard>, Rc<Partition>) {
+        let key = TopicIdPartition::new(TOPIC, PartitionIndex(index));
+        let shard = &self.shards[self.shard.owner(&key).0];
+        (shard, shard.partition(&key).unwrap())
+    }
+
+    /// Starts with the first `replicas` partitions of the topic.
     fn start(
         id: BrokerId,
         listener: TcpListener,
         image: &MetadataImage,
         settings: &[(&str, &str)],
+        replicas: i32,
     ) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let id_text = id.to_string();
@@ -106,35 +139,61 @@ impl TestNode {
         member.follow_controller(CONTROLLER);
         let node =
             SharedNodeState::new(config, MetadataMode::ZooKeeper(member), directories, image);
-        let name = TopicPartition::new("t", KEY.partition);
+        let keys = (0..replicas).map(|index| TopicIdPartition::new(TOPIC, PartitionIndex(index)));
+        let mut placed = ReplicasToPlaceOnShards::default();
+        keys.clone().for_each(|key| placed.add(key, &[]));
+        node.change_placement(|planner| planner.place(placed));
+        let (node, mut store) = (Arc::new(node), Some(store));
         let log_config = Arc::new(node.topic_settings(image, "t").log);
-        let log = node.directories.create_log(&name, TOPIC, log_config);
-        let mut replicas = ReplicasToPlaceOnShards::default();
-        replicas.add(KEY, &[]);
-        node.change_placement(|planner| planner.place(replicas));
-        let (sender, mailbox) = ring::mailbox::channel(MAILBOX_MESSAGES_MAX);
-        let setup = ShardThreadStartArgs {
-            id: METADATA_SHARD,
-            node: Arc::new(node),
-            image: Arc::new(image.clone()),
-            logs: vec![ShardAssignedLog::new(KEY, log.unwrap(), None)],
-            senders: vec![sender],
-            mailbox,
-            store: Some(store),
-            joined: None,
-            kraft: None,
-            listeners: None,
-        };
-        let (shard, mailbox) = build(setup, None);
-        ring::spawn(drain(shard.clone(), mailbox));
+        let channels = (0..node.config.num_shards.unwrap())
+            .map(|_| ring::mailbox::channel(MAILBOX_MESSAGES_MAX));
+        let (senders, mailboxes): (Vec<_>, Vec<_>) = channels.unzip();
+        let mut shards = Vec::new();
+        for (id, mailbox) in mailboxes.into_iter().enumerate() {
+            let own = keys
+                .clone()
+                .filter(|key| node.partition_owners().shard_of(key) == Some(id));
+            let logs = own.map(|key| {
+                let name = TopicPartition::new("t", key.partition);
+                let log = node
+                    .directories
+                    .create_log(&name, TOPIC, log_config.clone());
+                ShardAssignedLog::new(key, log.unwrap(), None)
+            });
+            let setup = ShardThreadStartArgs {
+                id: ShardId(id),
+                node: node.clone(),
+                image: Arc::new(image.clone()),
+                logs: logs.collect(),
+                senders: senders.clone(),
+                mailbox,
+                store: store.take().map(|it| it as _),
+                joined: None,
+                kraft: None,
+                listeners: None,
+            };
+            let (shard, mailbox) = build(setup, None);
+            ring::spawn(drain(shard.clone(), mailbox));
+            shards.push(shard);
+        }
+        let shard = shards[0].clone();
         inter_broker::start(&shard);
         let connections = Rc::default();
         ring::spawn(accept(shard.clone(), listener, Rc::clone(&connections)));
         TestNode {
             shard,
+            shards,
             connections,
             _directory: directory,
         }
+    }
+
+    async fn connect(&self) -> Link {
+        let endpoint = endpoint_of(&self.shard, self.shard.node.broker_id).unwrap();
+        let listeners = &self.shard.node.listener_security;
+        Link::open(listeners, &endpoint, "client".into(), LATE)
+            .await
+            .unwrap()
     }
 
     fn partition(&self) -> Rc<Partition> {
@@ -181,11 +240,6 @@ impl TestNode {
 }
 
 async fn append(partition: &Rc<Partition>, acks: Acks, value: &[u8]) -> ErrorCode {
-    let mut batch = BatchBuilder::new(BatchOptions::default());
-    batch.append(&NewRecord {
-        value: Some(value),
-        ..Default::default()
-    });
     let (outcome, received) = ring::event::oneshot();
     let wait = DelayedProduce {
         acks,
@@ -195,9 +249,21 @@ async fn append(partition: &Rc<Partition>, acks: Acks, value: &[u8]) -> ErrorCod
         }),
         slot: 0,
     };
-    let batch = Bytes::from(batch.finish());
-    partition.append(batch, AppendOrigin::Client, wait);
+    partition.append(
+        batch(value, BatchOptions::default()),
+        AppendOrigin::Client,
+        wait,
+    );
     received.await.unwrap()
+}
+
+fn batch(value: &[u8], options: BatchOptions) -> Bytes {
+    let mut batch = BatchBuilder::new(options);
+    batch.append(&NewRecord {
+        value: Some(value),
+        ..Default::default()
+    });
+    Bytes::from(batch.finish())
 }
 
 async fn accept(
@@ -213,7 +279,7 @@ async fn accept(
         let shard = shard.clone();
         ring::spawn(async move {
             let moved = connection.run(shard).await;
-            assert!(moved.is_none(), "the node has one shard");
+            assert!(moved.is_none(), "its clients need no other shard");
         });
     }
 }
@@ -393,13 +459,16 @@ impl Pair {
         let [one, two, controller] =
             [ONE, TWO, CONTROLLER].map(|_| TcpListener::bind(any, 16).unwrap());
         let listeners = [(ONE, &one), (TWO, &two), (CONTROLLER, &controller)];
-        let image = image(&listeners.map(|(id, it)| (id, it.local_addr().unwrap().port())));
+        let image = image(
+            &listeners.map(|(id, it)| (id, it.local_addr().unwrap().port())),
+            2,
+        );
         let decides = Rc::new(TestController::default());
         *decides.isr.borrow_mut() = vec![ONE];
         ring::spawn(decides.clone().run(controller));
         let pair = Pair {
-            one: TestNode::start(ONE, one, &image, settings),
-            two: TestNode::start(TWO, two, &image, settings),
+            one: TestNode::start(ONE, one, &image, settings, 1),
+            two: TestNode::start(TWO, two, &image, settings, 1),
             controller: decides,
         };
         pair.elect(ONE, 1).await;
@@ -440,7 +509,7 @@ impl Pair {
     }
 }
 
-fn image(brokers: &[(BrokerId, u16)]) -> MetadataImage {
+fn image(brokers: &[(BrokerId, u16)], partitions: i32) -> MetadataImage {
     let mut records = Vec::new();
     for (id, port) in brokers {
         let registration = StandaloneBrokerRegistration {
@@ -467,7 +536,7 @@ fn image(brokers: &[(BrokerId, u16)]) -> MetadataImage {
         name: "t".into(),
         topic_id: TOPIC,
     }));
-    for partition_id in [0, 1] {
+    for partition_id in 0..partitions {
         records.push(MetadataRecord::Partition(PartitionRecord {
             partition_id,
             topic_id: TOPIC,

@@ -194,7 +194,7 @@ pub(super) fn build(
 ) -> (Rc<Shard>, MailboxReceiver<ShardMessage>) {
     let outbox = ShardOutbox::new(setup.id, setup.senders);
     let store = setup.store.map(|it| it as Box<dyn MetadataStore>);
-    let parts = shard_service_list::of_shard(setup.id, &setup.node, store, joined, None);
+    let parts = shard_service_list::of_shard(setup.id, store, joined, None);
     let image = setup.image.clone();
     let shard = Shard::new(setup.id, setup.node, outbox, setup.image, parts, OBSERVERS);
     for ShardAssignedLog {

@@ -62,6 +62,7 @@ impl RawBufferAllocation {
         self.len = len;
     }
 
+    #[inline]
     pub(super) fn len(&self) -> usize {
         self.len
     }
@@ -74,11 +75,13 @@ impl RawBufferAllocation {
         self.len > HEAP_BYTES_MAX
     }
 
+    #[inline]
     pub(super) fn bytes(&self) -> &[u8] {
         // SAFETY: start is valid for len initialised bytes (zeroed when allocated) as long as self is.
         unsafe { std::slice::from_raw_parts(self.start.as_ptr(), self.len) }
     }
 
+    #[inline]
     pub(super) fn bytes_mut(&mut self) -> &mut [u8] {
         // SAFETY: as in `bytes`, and `&mut self` is the only access.
         unsafe { std::slice::from_raw_parts_mut(self.start.as_ptr(), self.len) }

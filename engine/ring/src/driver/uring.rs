@@ -36,6 +36,7 @@ pub(super) struct UringDriver {
     ring: IoUring,
     supports_poll_first: bool,
     chains: DiskOperationQueues,
+    chain_head: squeue::Entry,
     /// Results that needed no operation of the ring.
     immediate: VecDeque<(IoOperationKey, i32)>,
     /// Operations that did not fit into the queue because the kernel accepts no more until its
@@ -58,7 +59,13 @@ impl UringDriver {
         let _ = ring
             .submitter()
             .register_iowq_max_workers(&mut [WORKERS_MAX, 0]);
+        let mut chain_head = opcode::Nop::new().build().user_data(IGNORED);
+        if ring.params().is_feature_skip_cqe_on_success() {
+            // Its completion would begin a turn with nothing to do.
+            chain_head = chain_head.flags(squeue::Flags::SKIP_SUCCESS);
+        }
         let driver = Self {
+            chain_head,
             supports_poll_first: supports_poll_first(&ring),
             ring,
             chains: DiskOperationQueues::default(),
@@ -207,7 +214,7 @@ impl UringDriver {
             if room < CHAIN_ENTRIES_MIN {
                 return;
             }
-            self.chains.take_next(room, IGNORED, |entry| {
+            self.chains.take_next(room, &self.chain_head, |entry| {
                 // SAFETY: as in `try_push`.
                 unsafe { queue.push(&entry) }.expect("the chain fits");
             });
@@ -289,6 +296,17 @@ fn entry(fd: Fd, call: Syscall, supports_poll_first: bool) -> squeue::Entry {
         }
         Syscall::SyncData => opcode::Fsync::new(fd).flags(FsyncFlags::DATASYNC).build(),
         Syscall::WaitReady { events } => opcode::PollAdd::new(fd, events as u32).build(),
+        Syscall::Write {
+            vectors,
+            count: 1,
+            position,
+        } => {
+            // SAFETY: the caller of `IoOperationFuture::start` holds the vectors.
+            let only = unsafe { *vectors };
+            opcode::Write::new(fd, only.iov_base.cast(), only.iov_len as u32)
+                .offset(position)
+                .build()
+        }
         Syscall::Write {
             vectors,
             count,

@@ -1,70 +1,151 @@
-//! Builds the response to a fetch. Its records stay in the files of the logs or the buffers of the store until they
-//! are sent, except for small slices that the logs have in memory.
+//! Writes the response to a fetch. Its records stay where they are until they are sent: in the tails or the files of the
+//! logs, or in the buffers of the store.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
 
 use node::metrics::scalars::ShardCounterKind;
-use node::metrics::topics::{TopicCounterKind, TopicCounters};
+use node::metrics::topics::TopicCounterKind;
+use node::quota::request_quotas::FetchThrottleDecision;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData,
 };
-use protocol::wire::Records;
+use protocol::wire::{Records, WireEncoder};
 use ring::net::BytesOrFileSliceToSend;
 
-use crate::fetch::session::TopicNaming;
+use super::byte_budget::{FetchByteBudget, FetchableBytes};
+use super::params::STORAGE_ERROR_SINCE;
+use super::session::Session;
+use super::session_cache::OpenSession;
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard_requests::fetch_records::LogReadResult;
+use crate::shard::Shard;
+use crate::shard_requests::fetch_records::{LogReadResult, ReadParams};
+use crate::shard_requests::leader_throttle::count_sent;
 use crate::shard_requests::record_slice::RecordSlice;
 
 /// The id in place of a broker's.
 const NO_REPLICA: i32 = -1;
 
-/// A topic's name and id. A client that uses ids does not need the name.
-type TopicNameAndId<'a> = (&'a str, Uuid);
+/// The reads that are in a response, in its order: each with its place, its topic and its index.
+pub(super) type Included = Vec<(u64, u32, usize)>;
 
-/// Responds with the partitions grouped by topic, in the order of `reads`.
-pub(super) fn respond<'a>(
+pub(super) fn respond(
+    shard: &Shard,
     request: &ApiRequest,
-    session_id: i32,
-    reads: impl Iterator<Item = (TopicNameAndId<'a>, PartitionIndex, &'a mut LogReadResult)>,
-    naming: TopicNaming,
+    mut session: OpenSession,
+    params: &ReadParams,
 ) -> RequestOutcome {
-    let mut slices = Vec::new();
-    let mut topics: Vec<FetchableTopicResponse<'static>> = Vec::new();
-    let mut places: HashMap<TopicNameAndId<'_>, usize> = HashMap::new();
-    let mut previous = None;
-    for (topic, partition, read) in reads {
-        let add_topic = || {
-            topics.push(FetchableTopicResponse {
-                topic: match naming {
-                    TopicNaming::ByName => Cow::Owned(topic.0.to_owned()),
-                    TopicNaming::ById => Cow::Borrowed(""),
-                },
-                topic_id: topic.1,
-                ..Default::default()
-            });
-            topics.len() - 1
-        };
-        let place = match previous {
-            Some((same, place)) if same == topic => place,
-            _ => *places.entry(topic).or_insert_with(add_topic),
-        };
-        previous = Some((topic, place));
-        count_records(request, read);
-        let data = partition_data(partition, read, &mut slices);
-        topics[place].partitions.push(data);
+    match select(request, &mut session, params) {
+        Some(included) => write(shard, request, session, &included),
+        None => withhold(request, session),
     }
+}
+
+/// Applies the byte limits. `None` if the records exceed `consumer_byte_rate`.
+pub(super) fn select(
+    request: &ApiRequest,
+    session: &mut Session,
+    params: &ReadParams,
+) -> Option<Included> {
+    let Session { entries, reads, .. } = session;
+    let entry_of = |read: &(u32, _)| &entries[read.0 as usize];
+    let places = reads
+        .iter()
+        .enumerate()
+        .map(|(at, it)| (entry_of(it).place, entry_of(it).topic, at));
+    let mut included = Vec::from_iter(places);
+    included.sort_unstable();
+    let (mut budget, mut bytes) = (
+        FetchByteBudget::new(params.max_bytes as u32, params.first_batch),
+        0,
+    );
+    included.retain(|(.., at)| {
+        let (entry, read) = (entry_of(&reads[*at]), &mut reads[*at].1);
+        limit(&mut budget, entry.wanted.max_bytes as u32, read);
+        bytes += read.bytes();
+        entry.is_news(read)
+    });
+    let decision = request.quotas.admit_fetch(|| bytes, ring::timer::now());
+    (decision == FetchThrottleDecision::Send).then_some(included)
+}
+
+/// Takes the records of a partition from what is left of the response.
+fn limit(budget: &mut FetchByteBudget, max_bytes: u32, read: &mut LogReadResult) {
+    let Some(slice) = &mut read.slice else {
+        return;
+    };
+    let (bytes, first_batch_bytes) = (slice.len(), slice.first_batch_bytes());
+    match budget.take(FetchableBytes {
+        bytes,
+        first_batch_bytes,
+        max_bytes,
+    }) {
+        0 => (read.slice, read.aborted) = (None, read.aborted.take().map(|_| Vec::new())),
+        taken if taken < bytes => slice.narrow(0..taken),
+        _ => {}
+    }
+}
+
+/// An existing session continues as if nothing had been read, and a new one is not created.
+pub(super) fn withhold(request: &ApiRequest, mut session: OpenSession) -> RequestOutcome {
     let response = FetchResponse {
-        session_id,
-        responses: topics,
+        session_id: session.claim.id,
         ..Default::default()
     };
-    request.respond_with_slices(&response, FetchResponse::encode, |token| {
-        piece_of(&mut slices, token)
-    })
+    session
+        .reads
+        .iter_mut()
+        .for_each(|(_, read)| read.slice = None);
+    session.keep();
+    request.respond(&response, FetchResponse::encode)
+}
+
+/// As in Kafka, a topic is listed again if partitions of another one lie between its own.
+pub(super) fn write(
+    shard: &Shard,
+    request: &ApiRequest,
+    mut session: OpenSession,
+    included: &Included,
+) -> RequestOutcome {
+    let (is_incremental, version) = (session.claim.is_incremental(), request.version());
+    let response = match session.admit() {
+        Ok(session_id) => FetchResponse {
+            session_id,
+            ..Default::default()
+        },
+        Err(error) => return session_error(request, error),
+    };
+    let (mut encoder, mut slices) = (request.begin_response_of(included.len()), Slices::default());
+    let runs = included.chunk_by(|a, b| a.1 == b.1);
+    response.begin(&mut encoder, version, runs.clone().count());
+    for run in runs {
+        let (name, id) = &session.topics[run[0].1 as usize].requested;
+        begin_topic((name, *id), run.len(), version, &mut encoder);
+        for (.., at) in run {
+            session.on_sent(*at, is_incremental);
+            write_read(shard, request, &mut session, *at, &mut slices).write(&mut encoder, version);
+        }
+        FetchableTopicResponse::default().end_partitions(&mut encoder, version);
+    }
+    response.end_responses(&mut encoder, version);
+    session.clear_reads(if is_incremental { included.len() } else { 0 });
+    session.keep();
+    request.finish_response_with_slices(encoder, |token, pieces| slices.send(token, pieces))
+}
+
+pub(super) fn begin_topic(
+    (name, topic_id): (&str, Uuid),
+    partitions: usize,
+    version: i16,
+    encoder: &mut WireEncoder,
+) {
+    let topic = FetchableTopicResponse {
+        topic: Cow::Borrowed(name),
+        topic_id,
+        ..Default::default()
+    };
+    topic.begin_partitions(encoder, version, partitions);
 }
 
 pub(super) fn session_error(request: &ApiRequest, error: ErrorCode) -> RequestOutcome {
@@ -75,23 +156,43 @@ pub(super) fn session_error(request: &ApiRequest, error: ErrorCode) -> RequestOu
     request.respond(&response, FetchResponse::encode)
 }
 
-/// Counts the records of a partition that are put into the response.
-pub(super) fn count_records(request: &ApiRequest, read: &LogReadResult) {
-    let bytes = read.converted.as_ref().map_or(read.bytes(), Vec::len) as u64;
+/// Counts the records of a read, and moves them to `slices`.
+pub(super) fn write_read(
+    shard: &Shard,
+    request: &ApiRequest,
+    session: &mut Session,
+    at: usize,
+    slices: &mut Slices,
+) -> PartitionData<'static> {
+    let (entry, read) = &mut session.reads[at];
+    let entry = &session.entries[*entry as usize];
+    count_sent(shard, read);
     if request.metrics.is_of_follower() {
-        ShardCounterKind::ReplicationBytesOut.add(bytes);
-    } else if bytes > 0 {
-        TopicCounters::of(read.topic_id).add(TopicCounterKind::BytesOut, bytes);
+        ShardCounterKind::ReplicationBytesOut.add(read.bytes() as u64);
+    } else if let Ok(route) = &session.topics[entry.topic as usize].route {
+        route
+            .counters
+            .add(TopicCounterKind::BytesOut, read.bytes() as u64);
     }
+    let is_deleted = || shard.route_by_id(entry.wanted.key.topic_id).is_none();
+    if read.error == ErrorCode::NotLeaderOrFollower && is_deleted() {
+        read.error = ErrorCode::UnknownTopicOrPartition;
+    }
+    if read.error == ErrorCode::KafkaStorageError && request.version() < STORAGE_ERROR_SINCE {
+        read.error = ErrorCode::NotLeaderOrFollower;
+    }
+    partition_data(entry.wanted.key.partition, read, slices)
 }
 
 pub(super) fn partition_data(
     partition: PartitionIndex,
     read: &mut LogReadResult,
-    slices: &mut Vec<Option<RecordSlice>>,
+    slices: &mut Slices,
 ) -> PartitionData<'static> {
-    let copy = read.copy.take().filter(|copy| copy.len() == read.bytes());
-    let records = records_of(read.converted.take().or(copy), read.slice.take(), slices);
+    let aborted = |it: &engine::AbortedTransaction| AbortedTransaction {
+        producer_id: it.producer_id.0,
+        first_offset: it.first_offset.0,
+    };
     PartitionData {
         partition_index: partition.0,
         error_code: read.error.code(),
@@ -104,47 +205,33 @@ pub(super) fn partition_data(
                 end_offset: end.end.0,
             }
         }),
-        aborted_transactions: aborted_transactions(read),
+        aborted_transactions: read
+            .aborted
+            .as_ref()
+            .map(|all| all.iter().map(aborted).collect()),
         preferred_read_replica: read.nearer_replica.map_or(NO_REPLICA, |broker| broker.0),
-        records: Some(records),
+        records: Some(slices.add(read.slice.take())),
         ..Default::default()
     }
 }
 
-/// The aborted transactions for a client that reads committed records, otherwise `None`.
-fn aborted_transactions(read: &LogReadResult) -> Option<Vec<AbortedTransaction>> {
-    let aborted = read.aborted.as_ref()?;
-    let entry = |aborted: &engine::AbortedTransaction| AbortedTransaction {
-        producer_id: aborted.producer_id.0,
-        first_offset: aborted.first_offset.0,
-    };
-    Some(aborted.iter().map(entry).collect())
-}
+/// The records of a response that is being written.
+#[derive(Default)]
+pub struct Slices(Vec<Option<RecordSlice>>);
 
-/// The records of a partition: these bytes, or else a slice that [`piece_of`] takes from `slices`.
-pub fn records_of(
-    bytes: Option<Vec<u8>>,
-    slice: Option<RecordSlice>,
-    slices: &mut Vec<Option<RecordSlice>>,
-) -> Records<'static> {
-    match (bytes, slice) {
-        (Some(set), _) => Records::Bytes(Cow::Owned(set)),
-        (None, None) => Records::Bytes(Cow::Borrowed(&[])),
-        (None, Some(slice)) => {
-            let len = slice.len();
-            slices.push(Some(slice));
-            Records::External {
-                token: slices.len() as u64 - 1,
-                len,
-            }
-        }
+impl Slices {
+    /// Returns what stands for the records in the response.
+    pub fn add(&mut self, slice: Option<RecordSlice>) -> Records<'static> {
+        let Some(len) = slice.as_ref().map(RecordSlice::len) else {
+            return Records::Bytes(Cow::Borrowed(&[]));
+        };
+        self.0.push(slice);
+        let token = self.0.len() as u64 - 1;
+        Records::External { token, len }
     }
-}
 
-/// Takes the slice that a record set of the response refers to.
-pub fn piece_of(slices: &mut [Option<RecordSlice>], token: u64) -> BytesOrFileSliceToSend {
-    let slice = slices[token as usize]
-        .take()
-        .expect("each slice is sent once");
-    slice.into_piece()
+    pub fn send(&mut self, token: u64, pieces: &mut Vec<BytesOrFileSliceToSend>) {
+        let slice = self.0[token as usize].take();
+        slice.expect("each slice is sent once").send(pieces);
+    }
 }

@@ -1,670 +1,399 @@
-//! Incremental fetch sessions (KIP-227). The client sends only what changed since its last fetch,
-//! and the response contains only the partitions that changed.
+//! The partitions of a fetch session (KIP-227), on the shard of its connection: what the client wants of each, which
+//! shard reads it, and what the client has got. The client sends only what has changed, and so does the response.
 //!
-//! Each shard has its own cache. A client that reconnects to another shard finds its session
-//! unknown and creates a new one, as after an eviction. The shard is encoded in the session id.
-//!
-//! Invariant: the epoch of a session counts its fetches; a fetch with another epoch is rejected.
+//! Invariant: a partition that is not among `reads` has nothing new for the client.
 
-use std::cell::RefCell;
 use std::collections::HashMap;
-use std::hash::{Hash, Hasher};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::rc::{Rc, Weak};
 
-use controller::MetadataImage;
 use node::TopicIdPartition;
-use node::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
-use security::principal::KafkaPrincipal;
+use protocol::messages::fetch::FetchPartition;
+use protocol::messages::fetch::in_frame::{FetchRequest, FetchTopic};
+use replication::fetch_linger::FetchLinger;
+use slab::Slab;
 
-use crate::shard::Shard;
-use crate::shard::services::PerShardService;
-use crate::shard_requests::fetch_records::LogReadResult;
+use super::authorization::denial_of;
+use super::read_changes::{Change, ShardRead, Wanted};
+use super::{Fetches, Row};
+use crate::authorizer::RequestAuthorizer;
+use crate::shard::routes::TopicRoute;
+use crate::shard::{Shard, ShardId};
+use crate::shard_requests::fetch_records::{LogReadResult, PartitionToFetch};
 
-/// A session that was used within this time is only evicted for a larger one.
-pub(super) const EVICTION_AFTER: Duration = Duration::from_secs(120);
-/// The limit of partitions in all sessions of a shard, at about 250 bytes each. Beyond it no
-/// sessions are created, and a session that grows is deleted, so that its client creates a new one.
-pub(super) const CACHED_PARTITIONS_MAX: usize = 256 * 1024;
-/// The epoch of a request for a new session.
-pub(super) const INITIAL_EPOCH: i32 = 0;
-/// The epoch of a request that uses no session, or ends one.
-const FINAL_EPOCH: i32 = -1;
+const ROOM_PER_CHANGE: usize = 32;
 
-/// A partition of a fetch. Since version 13 its topic is identified by id, before by name.
-///
-/// Topics with ids are compared by id, since the name is only known while the topic exists.
-#[derive(Debug, Clone)]
-pub struct FetchPartitionKey {
-    /// The name of the topic; empty if its id was unknown when the client sent it.
-    pub topic: Arc<str>,
-    /// The id of the topic; zero below version 13.
-    pub topic_id: Uuid,
-    pub partition: PartitionIndex,
+pub struct Session {
+    pub number: u64,
+    pub topics: Slab<Topic>,
+    topic_keys: HashMap<TopicName, u32>,
+    pub entries: Slab<Entry>,
+    /// By [`entry_name`].
+    entry_keys: HashMap<u64, u32>,
+    /// The most entries that it has had. Their memory stays.
+    pub size: usize,
+    /// The entries of the present request.
+    named: Vec<u32>,
+    next_place: u64,
+    routes_version: u64,
+    /// One for each shard that has had partitions of the session.
+    pub parts: Vec<Part>,
+    /// The latest results of the entries that the next response may have to include.
+    pub reads: Vec<(u32, LogReadResult)>,
+    pub linger: FetchLinger,
+    fetches: Weak<Fetches>,
 }
 
-/// Returns the name and id of the topic in a fetch. The name is empty if the id is unknown, and the
-/// id is zero if the request has the name. The name is a copy: it is cloned for each partition of each fetch, and
-/// all shards would share the reference count of the image's.
-pub fn topic_of(shard: &Shard, name: &str, id: Uuid, naming: TopicNaming) -> (Arc<str>, Uuid) {
-    match naming {
-        TopicNaming::ByName => (name.into(), Uuid::ZERO),
-        TopicNaming::ById => {
-            let image = shard.image();
-            let name = image.topic_by_id(id).map_or("", |topic| &*topic.name);
-            (name.into(), id)
-        }
-    }
+/// As the requests have it: since version 13 only the id, and before only the name.
+type TopicName = (Box<str>, Uuid);
+
+pub struct Topic {
+    pub requested: TopicName,
+    /// Empty if its id has never been known.
+    name: Rc<str>,
+    pub route: Result<Rc<TopicRoute>, ErrorCode>,
+    is_denied: bool,
+    entries: usize,
 }
 
-/// Looks up the ids that were unknown when the client sent them. It does not send them again when the
-/// topic has been created.
-pub fn find_new_topics(image: &MetadataImage, partitions: &mut [RequestedPartition]) {
-    for part in partitions {
-        let target = &mut part.target;
-        if target.topic.is_empty()
-            && let Some(topic) = image.topic_by_id(target.topic_id)
-        {
-            target.topic = Arc::from(&*topic.name);
-        }
-    }
+pub struct Entry {
+    pub topic: u32,
+    pub wanted: PartitionToFetch,
+    /// Those with lower places get room in a response first.
+    pub place: u64,
+    /// Its part, and its slot there. `None` if it is rejected.
+    slot: Option<(u32, u32)>,
+    /// The high watermark and the log start offset in the last response; `None` if it must be in the next one.
+    sent: Option<(Offset, Offset)>,
+    /// Its index in `reads`.
+    read: Option<u32>,
 }
 
-impl FetchPartitionKey {
-    /// The partition, if its topic exists.
-    pub fn key(&self, shard: &Shard) -> Option<TopicIdPartition> {
-        let topic_id = shard.image().topic(&self.topic)?.id;
-        Some(TopicIdPartition {
-            topic_id,
-            partition: self.partition,
+pub struct Part {
+    pub owner: ShardId,
+    pub slots: Slab<()>,
+    /// What its next read brings to that shard.
+    pub changes: Vec<Change>,
+    /// The last read, for its lists.
+    pub read: Option<Box<ShardRead>>,
+}
+
+impl Session {
+    pub fn new(fetches: Weak<Fetches>, number: u64, routes_version: u64) -> Box<Session> {
+        Box::new(Session {
+            number,
+            topics: Slab::new(),
+            topic_keys: HashMap::new(),
+            entries: Slab::new(),
+            entry_keys: HashMap::new(),
+            size: 0,
+            named: Vec::new(),
+            next_place: 0,
+            routes_version,
+            parts: Vec::new(),
+            reads: Vec::new(),
+            linger: FetchLinger::default(),
+            fetches,
         })
     }
 
-    fn identity(&self) -> (&str, Uuid, PartitionIndex) {
-        let name = match self.topic_id.is_zero() {
-            true => &*self.topic,
-            false => "",
-        };
-        (name, self.topic_id, self.partition)
-    }
-}
-
-impl PartialEq for FetchPartitionKey {
-    fn eq(&self, other: &Self) -> bool {
-        self.identity() == other.identity()
-    }
-}
-
-impl Eq for FetchPartitionKey {}
-
-impl Hash for FetchPartitionKey {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.identity().hash(state);
-    }
-}
-
-/// One partition of a fetch with its parameters.
-#[derive(Debug, Clone)]
-pub struct RequestedPartition {
-    pub target: FetchPartitionKey,
-    /// The first offset to return.
-    pub fetch_offset: Offset,
-    pub max_bytes: i32,
-    /// See [`crate::shard_requests::fetch_records::PartitionToFetch`].
-    pub current_leader_epoch: LeaderEpoch,
-    /// See [`crate::shard_requests::fetch_records::PartitionToFetch`].
-    pub last_fetched_epoch: LeaderEpoch,
-    /// See [`crate::shard_requests::fetch_records::PartitionToFetch`].
-    pub log_start_offset: Offset,
-}
-
-/// How a request identifies topics.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TopicNaming {
-    /// By name, in versions 0 to 12.
-    ByName,
-    /// By id, since version 13.
-    ById,
-}
-
-/// The session fields of a request.
-#[derive(Debug, Clone, Copy)]
-pub struct FetchSessionMetadata {
-    /// The session's id, 0 for none.
-    pub id: i32,
-    pub epoch: i32,
-    pub naming: TopicNaming,
-    /// Whether the client is a broker that replicates the partitions.
-    pub is_follower: bool,
-}
-
-impl FetchSessionMetadata {
-    /// Whether the request continues a session and contains only changes.
-    pub fn is_incremental(&self) -> bool {
-        self.epoch != INITIAL_EPOCH && self.epoch != FINAL_EPOCH
-    }
-}
-
-/// The session of a fetch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FetchSessionContext {
-    /// The fetch neither uses nor creates a session.
-    Sessionless,
-    /// A session that is created after the fetch.
-    New {
-        /// How its requests identify topics.
-        naming: TopicNaming,
-        /// Whether it is evicted only when it is old.
-        is_follower: bool,
-    },
-    /// An existing session.
-    Incremental {
-        id: i32,
-        /// The epoch after this request.
-        epoch: i32,
-    },
-}
-
-/// A partition with its last response; the fields are `None` if it must be included in the next
-/// one.
-struct CachedPartition {
-    part: RequestedPartition,
-    high_watermark: Option<Offset>,
-    log_start_offset: Option<Offset>,
-}
-
-struct FetchSession {
-    epoch: i32,
-    naming: TopicNaming,
-    is_follower: bool,
-    /// The only principal that may use it; `None` without an authorizer.
-    owner: Option<KafkaPrincipal>,
-    last_used: Instant,
-    partitions: Vec<CachedPartition>,
-    /// Their indexes.
-    places: HashMap<FetchPartitionKey, usize>,
-    /// Their indexes in the order of the next response: those with data move to the end.
-    order: Vec<usize>,
-    _counted: ShardGaugeGuard,
-}
-
-/// The sessions of one shard.
-pub struct FetchSessionCache {
-    sessions: HashMap<i32, FetchSession>,
-    /// The number of partitions in all sessions.
-    partitions: usize,
-    slots_max: usize,
-    ids: SessionIds,
-}
-
-impl PerShardService for RefCell<FetchSessionCache> {}
-
-/// The ids that one of several caches gives to its sessions.
-pub struct SessionIds {
-    first: i32,
-    count: i32,
-    given: i32,
-}
-
-impl SessionIds {
-    /// The ids of one of `caches` caches.
-    pub fn new(cache: usize, caches: usize) -> SessionIds {
-        let count = i32::MAX / caches as i32 - 1;
-        SessionIds {
-            first: cache as i32 * count + 1,
-            count,
-            given: 0,
-        }
-    }
-
-    /// The next id that no session has.
-    pub fn next(&mut self, is_taken: impl Fn(i32) -> bool) -> i32 {
-        loop {
-            let id = self.first + self.given;
-            self.given = (self.given + 1) % self.count;
-            if !is_taken(id) {
-                return id;
-            }
-        }
-    }
-}
-
-impl FetchSessionCache {
-    /// A cache of up to `slots_max` sessions.
-    pub fn new(slots_max: usize, ids: SessionIds) -> FetchSessionCache {
-        FetchSessionCache {
-            sessions: HashMap::new(),
-            partitions: 0,
-            slots_max,
-            ids,
-        }
-    }
-
-    /// Begins a fetch. Returns its session and the partitions to read.
-    pub fn begin(
+    /// Adds or changes partitions. One that is named twice keeps its first place and gets its last parameters.
+    pub fn add(
         &mut self,
-        claim: FetchSessionMetadata,
-        named: Vec<RequestedPartition>,
-        forgotten: &[FetchPartitionKey],
-        now: Instant,
-    ) -> Result<(FetchSessionContext, Vec<RequestedPartition>), ErrorCode> {
-        if !claim.is_incremental() {
-            self.forget(claim.id);
-            let session_use = match claim.epoch {
-                INITIAL_EPOCH => FetchSessionContext::New {
-                    naming: claim.naming,
-                    is_follower: claim.is_follower,
-                },
-                _ => FetchSessionContext::Sessionless,
+        shard: &Shard,
+        topic: &FetchTopic<'_>,
+        partitions: impl Iterator<Item = FetchPartition>,
+    ) {
+        let mut topic_key = None;
+        for part in partitions {
+            let topic = *topic_key.get_or_insert_with(|| self.add_topic(shard, topic));
+            let mut wanted = PartitionToFetch {
+                key: TopicIdPartition::new(Uuid::ZERO, PartitionIndex(part.partition)),
+                fetch_offset: Offset(part.fetch_offset),
+                current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
+                last_fetched_epoch: LeaderEpoch(part.last_fetched_epoch),
+                log_start_offset: Offset(part.log_start_offset),
+                max_bytes: part.partition_max_bytes.max(0) as usize,
             };
-            return Ok((session_use, named));
+            let key = *self
+                .entry_keys
+                .entry(entry_name(topic, part.partition))
+                .or_insert_with(|| {
+                    self.topics[topic as usize].entries += 1;
+                    self.next_place += 1;
+                    self.entries.insert(Entry {
+                        topic,
+                        wanted,
+                        place: self.next_place,
+                        slot: None,
+                        sent: None,
+                        read: None,
+                    }) as u32
+                });
+            let entry = &mut self.entries[key as usize];
+            // A follower drops a response that arrives after its new epoch has begun.
+            entry
+                .sent
+                .take_if(|_| entry.wanted.current_leader_epoch != wanted.current_leader_epoch);
+            wanted.key = entry.wanted.key;
+            entry.wanted = wanted;
+            self.named.push(key);
         }
-        let session = self.sessions.get_mut(&claim.id);
-        let session = session.ok_or(ErrorCode::FetchSessionIdNotFound)?;
-        if session.epoch != claim.epoch {
-            return Err(ErrorCode::InvalidFetchSessionEpoch);
-        }
-        if session.naming != claim.naming {
-            return Err(ErrorCode::FetchSessionTopicIdError);
-        }
-        let before = session.partitions.len();
-        session.update(named, forgotten);
-        let after = session.partitions.len();
-        self.partitions = self.partitions - before + after;
-        if after == 0 {
-            self.forget(claim.id);
-            return Ok((FetchSessionContext::Sessionless, Vec::new()));
-        }
-        if after > before && self.partitions > CACHED_PARTITIONS_MAX {
-            self.forget(claim.id);
-            return Err(ErrorCode::FetchSessionIdNotFound);
-        }
-        session.last_used = now;
-        session.epoch = next_epoch(session.epoch);
-        let session_use = FetchSessionContext::Incremental {
-            id: claim.id,
-            epoch: session.epoch,
-        };
-        let cached = session.order.iter().map(|at| &session.partitions[*at]);
-        Ok((session_use, cached.map(|it| it.part.clone()).collect()))
-    }
-
-    /// Reserves a session for a principal.
-    pub fn set_owner(&mut self, id: i32, owner: &KafkaPrincipal) {
-        if let Some(session) = self.sessions.get_mut(&id) {
-            session.owner = Some(owner.clone());
+        self.size = self.size.max(self.entries.len());
+        if self.named.len() > 2 * self.size {
+            self.named.sort_unstable();
+            self.named.dedup();
         }
     }
 
-    /// Whether a session is reserved for another principal.
-    pub fn is_of_another(&self, id: i32, principal: &KafkaPrincipal) -> bool {
-        let owner = self.sessions.get(&id).and_then(|it| it.owner.as_ref());
-        owner.is_some_and(|owner| owner != principal)
+    fn add_topic(&mut self, shard: &Shard, topic: &FetchTopic<'_>) -> u32 {
+        let requested = (Box::from(&*topic.topic), topic.topic_id);
+        *self
+            .topic_keys
+            .entry(requested)
+            .or_insert_with_key(|requested| {
+                self.topics.insert(Topic::find(shard, requested.clone())) as u32
+            })
     }
 
-    /// Deletes a session, so that its client creates a new one.
-    pub fn forget(&mut self, id: i32) -> bool {
-        let session = self.sessions.remove(&id);
-        self.partitions -= session.as_ref().map_or(0, |it| it.partitions.len());
-        session.is_some()
-    }
-
-    /// Ends a fetch. Returns the session id for the response, and whether each of `reads` is
-    /// included.
-    pub fn end(
-        &mut self,
-        session_use: FetchSessionContext,
-        partitions: &[RequestedPartition],
-        reads: &[LogReadResult],
-        now: Instant,
-    ) -> Result<(i32, Vec<bool>), ErrorCode> {
-        match session_use {
-            FetchSessionContext::Sessionless => Ok((0, vec![true; reads.len()])),
-            FetchSessionContext::New {
-                naming,
-                is_follower,
-            } => {
-                let has_room = self.make_room(partitions.len(), is_follower, now);
-                let session = FetchSession {
-                    epoch: next_epoch(INITIAL_EPOCH),
-                    naming,
-                    is_follower,
-                    owner: None,
-                    last_used: now,
-                    partitions: Vec::new(),
-                    places: HashMap::new(),
-                    order: Vec::new(),
-                    _counted: ShardGaugeGuard::new(ShardGaugeKind::FetchSessions),
-                };
-                let id = has_room.then(|| self.add(session, partitions, reads));
-                Ok((id.unwrap_or(0), vec![true; reads.len()]))
-            }
-            FetchSessionContext::Incremental { id, epoch } => {
-                let session = self.sessions.get_mut(&id);
-                let session = session.ok_or(ErrorCode::FetchSessionIdNotFound)?;
-                if session.epoch != epoch || session.order.len() != reads.len() {
-                    return Err(ErrorCode::InvalidFetchSessionEpoch);
+    /// Removes the partitions that the request lists for that.
+    pub fn forget(&mut self, body: &FetchRequest<'_>) {
+        for forgotten in body.forgotten_topics_data.iter() {
+            let requested = (Box::from(&*forgotten.topic), forgotten.topic_id);
+            let Some(&topic) = self.topic_keys.get(&requested) else {
+                continue;
+            };
+            for index in forgotten.partitions.iter() {
+                if let Some(key) = self.entry_keys.remove(&entry_name(topic, index)) {
+                    self.leave_part(key);
+                    self.remove_read(key);
+                    self.entries.remove(key as usize);
+                    self.topics[topic as usize].entries -= 1;
                 }
-                Ok((id, session.update_responses(reads)))
+            }
+            if self.topics[topic as usize].entries == 0 {
+                self.topics.remove(topic as usize);
+                self.topic_keys.remove(&requested);
             }
         }
     }
 
-    fn add(
-        &mut self,
-        mut session: FetchSession,
-        partitions: &[RequestedPartition],
-        reads: &[LogReadResult],
-    ) -> i32 {
-        for (part, read) in partitions.iter().zip(reads) {
-            session.add(CachedPartition {
-                part: part.clone(),
-                high_watermark: Some(read.high_watermark),
-                log_start_offset: Some(read.log_start_offset),
-            });
+    /// Passes the named partitions to their shards, or rejects them. After a change of the metadata or of the client's
+    /// rights it looks at all partitions, so that a session does not outlast either.
+    pub fn route(&mut self, shard: &Shard, authorizer: &RequestAuthorizer) {
+        let is_stale = std::mem::replace(&mut self.routes_version, shard.routes_version())
+            != self.routes_version;
+        let mut has_changed = is_stale;
+        if is_stale || authorizer.is_enabled() {
+            for (_, topic) in &mut self.topics {
+                if is_stale {
+                    topic.find_again(shard);
+                }
+                let is_denied = denial_of(authorizer, &topic.name, topic.entries).is_some();
+                has_changed |= std::mem::replace(&mut topic.is_denied, is_denied) != is_denied;
+            }
         }
-        let id = self.ids.next(|id| self.sessions.contains_key(&id));
-        self.partitions += session.partitions.len();
-        self.sessions.insert(id, session);
-        id
+        let mut keys = std::mem::take(&mut self.named);
+        for key in keys.drain(..) {
+            if self.entries.contains(key as usize) {
+                self.route_entry(shard, key, Naming::Named);
+            }
+        }
+        if has_changed {
+            keys.extend(self.entries.iter().map(|(key, _)| key as u32));
+            keys.drain(..)
+                .for_each(|key| self.route_entry(shard, key, Naming::Unnamed));
+        }
+        self.named = keys;
     }
 
-    /// Whether there is room for a session of `partitions` partitions. If the cache is full, an old one is
-    /// evicted, or a consumer's that has fewer partitions. A follower's session may evict any
-    /// consumer's.
-    fn make_room(&mut self, partitions: usize, is_follower: bool, now: Instant) -> bool {
-        if partitions == 0 || self.partitions + partitions > CACHED_PARTITIONS_MAX {
-            return false;
+    fn route_entry(&mut self, shard: &Shard, key: u32, naming: Naming) {
+        let entry = &self.entries[key as usize];
+        let found =
+            self.topics[entry.topic as usize].partition(shard, entry.wanted.key.partition.0);
+        let present =
+            (entry.slot).map(|(part, _)| (entry.wanted.key, self.parts[part as usize].owner));
+        if present != found.ok() {
+            self.leave_part(key);
+        } else if present.is_some() && naming == Naming::Unnamed {
+            return;
         }
-        if self.sessions.len() < self.slots_max {
-            return true;
-        }
-        let stale = self
-            .sessions
-            .iter()
-            .min_by_key(|(_, session)| session.last_used)
-            .filter(|(_, session)| now.duration_since(session.last_used) >= EVICTION_AFTER);
-        let smaller = || {
-            let consumers = self.sessions.iter().filter(|(_, s)| !s.is_follower);
-            let smallest = consumers.min_by_key(|(_, session)| session.partitions.len());
-            smallest.filter(|(_, session)| is_follower || session.partitions.len() < partitions)
+        let (partition, owner) = match found {
+            Ok(found) => found,
+            Err(error) => return self.add_read(key, LogReadResult::failed(error)),
         };
-        let evicted = stale.or_else(smaller).map(|(id, _)| *id);
-        ShardCounterKind::FetchSessionEvictions.add(evicted.is_some().into());
-        evicted.is_some_and(|id| self.forget(id))
+        let entry = &mut self.entries[key as usize];
+        let (part, slot) = *entry.slot.get_or_insert_with(|| {
+            let known = self.parts.iter().position(|it| it.owner == owner);
+            let part = known.unwrap_or(self.parts.len());
+            self.parts.extend(known.is_none().then(|| Part {
+                owner,
+                slots: Slab::new(),
+                changes: Vec::new(),
+                read: None,
+            }));
+            (part as u32, self.parts[part].slots.insert(()) as u32)
+        });
+        entry.wanted.key = partition;
+        let wanted = Wanted {
+            entry: key,
+            place: entry.place,
+            partition: entry.wanted,
+        };
+        self.parts[part as usize].changes.push((slot, Some(wanted)));
     }
-}
 
-impl FetchSession {
-    fn update(&mut self, named: Vec<RequestedPartition>, forgotten: &[FetchPartitionKey]) {
-        for part in named {
-            match self.places.get(&part.target) {
-                Some(place) => self.partitions[*place].part = part,
-                None => self.add(CachedPartition {
-                    part,
-                    high_watermark: None,
-                    log_start_offset: None,
-                }),
+    fn leave_part(&mut self, key: u32) {
+        if let Some((part, slot)) = self.entries[key as usize].slot.take() {
+            let part = &mut self.parts[part as usize];
+            part.slots.remove(slot as usize);
+            part.changes.push((slot, None));
+        }
+    }
+
+    /// Replaces an earlier result of the same entry.
+    pub fn add_read(&mut self, key: u32, read: LogReadResult) {
+        let entry = &mut self.entries[key as usize];
+        match entry.read {
+            Some(at) => self.reads[at as usize].1 = read,
+            None if entry.is_news(&read) || read.store_wait.is_some() => {
+                entry.read = Some(self.reads.len() as u32);
+                self.reads.push((key, read));
+            }
+            None => {}
+        }
+    }
+
+    fn remove_read(&mut self, key: u32) {
+        if let Some(at) = self.entries[key as usize].read.take() {
+            self.reads.swap_remove(at as usize);
+            if let Some((moved, _)) = self.reads.get(at as usize) {
+                self.entries[*moved as usize].read = Some(at);
             }
         }
-        if !forgotten.is_empty() {
-            self.remove(forgotten);
-        }
     }
 
-    fn remove(&mut self, forgotten: &[FetchPartitionKey]) {
-        let mut all: Vec<_> = self.partitions.drain(..).map(Some).collect();
-        for place in forgotten.iter().filter_map(|it| self.places.remove(it)) {
-            all[place] = None;
-        }
-        let mut moved_to = vec![0; all.len()];
-        for place in &self.order {
-            moved_to[*place] = self.partitions.len();
-            self.partitions.extend(all[*place].take());
-        }
-        self.partitions.shrink_to(2 * self.partitions.len());
-        self.places.values_mut().for_each(|it| *it = moved_to[*it]);
-        self.order = (0..self.partitions.len()).collect();
+    /// The index in `reads` of a partition.
+    pub fn read_of(&self, topic: &Topic, index: i32) -> Option<usize> {
+        let topic = self.topic_keys.get(&topic.requested)?;
+        let key = self.entry_keys.get(&entry_name(*topic, index))?;
+        Some(self.entries[*key as usize].read? as usize)
     }
 
-    /// A partition that is named twice keeps its first place and gets its last parameters.
-    fn add(&mut self, cached: CachedPartition) {
-        let next = self.partitions.len();
-        let place = *self
-            .places
-            .entry(cached.part.target.clone())
-            .or_insert(next);
-        if place == next {
-            self.order.push(place);
-            self.partitions.push(cached);
-        } else {
-            self.partitions[place] = cached;
-        }
-    }
-
-    /// Takes a read for each partition, in order. Returns whether each has changed since its last response.
-    fn update_responses(&mut self, reads: &[LogReadResult]) -> Vec<bool> {
-        let (mut changed, mut with_data) = (
-            Vec::with_capacity(reads.len()),
-            Vec::with_capacity(reads.len()),
-        );
-        self.order.retain(|place| {
-            let read = &reads[changed.len()];
-            changed.push(self.partitions[*place].update_response(read));
-            with_data.extend((read.bytes() > 0).then_some(*place));
-            read.bytes() == 0
-        });
-        self.order.append(&mut with_data);
-        changed
-    }
-}
-
-impl CachedPartition {
-    fn update_response(&mut self, read: &LogReadResult) -> bool {
-        let has_changed = read.bytes() > 0
-            || read.is_urgent()
-            || read.error != ErrorCode::None
-            || self.high_watermark != Some(read.high_watermark)
-            || self.log_start_offset != Some(read.log_start_offset);
-        self.log_start_offset = Some(read.log_start_offset);
+    /// A read is in the response. With records its partition goes behind all others.
+    pub fn on_sent(&mut self, at: usize, is_incremental: bool) {
+        let (key, read) = &self.reads[at];
+        let entry = &mut self.entries[*key as usize];
         // After an error the partition is included again once the error ends.
-        let succeeded = read.error == ErrorCode::None;
-        self.high_watermark = succeeded.then_some(read.high_watermark);
-        has_changed
-    }
-}
-
-pub(super) fn next_epoch(epoch: i32) -> i32 {
-    if epoch == i32::MAX { 1 } else { epoch + 1 }
-}
-
-#[cfg(test)]
-mod tests {
-    use controller::MetadataRecord;
-    use controller::image::TransactionalMetadataImageReplayer;
-    use controller::record::TopicRecord;
-
-    use super::*;
-
-    fn fetch_partition(partition: i32, fetch_offset: i64) -> RequestedPartition {
-        RequestedPartition {
-            target: FetchPartitionKey {
-                topic: "t".into(),
-                topic_id: Uuid::ZERO,
-                partition: PartitionIndex(partition),
-            },
-            fetch_offset: Offset(fetch_offset),
-            max_bytes: 1,
-            current_leader_epoch: LeaderEpoch::NONE,
-            last_fetched_epoch: LeaderEpoch::NONE,
-            log_start_offset: Offset(-1),
+        entry.sent =
+            (read.error == ErrorCode::None).then_some((read.high_watermark, read.log_start_offset));
+        if is_incremental && read.slice.is_some() {
+            self.next_place += 1;
+            entry.place = self.next_place;
         }
     }
 
-    #[test]
-    fn topics_with_ids_are_compared_by_id() {
-        let named = |topic: &str, topic_id| FetchPartitionKey {
-            topic: topic.into(),
-            topic_id,
-            partition: PartitionIndex(0),
-        };
-        let id = Uuid([1; 16]);
-        let targets = HashMap::from([(named("t", id), ())]);
-        assert!(targets.contains_key(&named("", id)));
-        assert!(!targets.contains_key(&named("t", Uuid([2; 16]))));
-        assert_ne!(named("t", Uuid::ZERO), named("u", Uuid::ZERO));
-    }
-
-    #[test]
-    fn unknown_topic_ids_are_looked_up_again() {
-        let now = Instant::now();
-        let mut sessions = FetchSessionCache::new(10, SessionIds::new(0, 1));
-        let (id, by_id) = (Uuid([1; 16]), |id, epoch| FetchSessionMetadata {
-            naming: TopicNaming::ById,
-            ..claim(id, epoch)
+    /// The response is written. Rejected partitions are in the next one too. The lists keep room for a multiple of the
+    /// `usual` number of changes.
+    pub fn clear_reads(&mut self, usual: usize) {
+        let mut kept = 0;
+        self.reads.retain(|(key, _)| {
+            let entry = &mut self.entries[*key as usize];
+            entry.read = entry.slot.is_none().then_some(kept);
+            kept += u32::from(entry.read.is_some());
+            entry.read.is_some()
         });
-        let mut unknown = fetch_partition(0, 0);
-        (unknown.target.topic, unknown.target.topic_id) = ("".into(), id);
-        let (session_use, partitions) = sessions
-            .begin(by_id(0, 0), vec![unknown], &[], now)
-            .unwrap();
-        let failed = [LogReadResult::failed(ErrorCode::UnknownTopicId)];
-        let (session, _) = sessions
-            .end(session_use, &partitions, &failed, now)
-            .unwrap();
-
-        let mut loader = TransactionalMetadataImageReplayer::new(MetadataImage::new("cluster"));
-        let topic = TopicRecord {
-            name: "t".into(),
-            topic_id: id,
-        };
-        loader.apply(&MetadataRecord::Topic(topic)).unwrap();
-        let (_, mut partitions) = sessions.begin(by_id(session, 1), vec![], &[], now).unwrap();
-        find_new_topics(loader.image(), &mut partitions);
-        assert_eq!(&*partitions[0].target.topic, "t");
-    }
-
-    fn read(high_watermark: i64) -> LogReadResult {
-        LogReadResult {
-            store_wait: None,
-            topic_id: Uuid::ZERO,
-            error: ErrorCode::None,
-            high_watermark: Offset(high_watermark),
-            last_stable_offset: Offset(high_watermark),
-            log_start_offset: Offset(0),
-            upper_bound: Offset(high_watermark),
-            diverging: None,
-            nearer_replica: None,
-            aborted: None,
-            available_bytes: 0,
-            is_throttled: false,
-            is_hand_over: false,
-            slice: None,
-            copy: None,
-            converted: None,
+        let room = ROOM_PER_CHANGE * (usual + 1);
+        self.reads.shrink_to(room);
+        for part in &mut self.parts {
+            part.changes.shrink_to(room);
+            if let Some(read) = &mut part.read {
+                read.changes.shrink_to(room);
+                read.results.shrink_to(room);
+            }
         }
     }
+}
 
-    fn claim(id: i32, epoch: i32) -> FetchSessionMetadata {
-        FetchSessionMetadata {
-            id,
-            epoch,
-            naming: TopicNaming::ByName,
-            is_follower: false,
+#[derive(Clone, Copy, PartialEq)]
+enum Naming {
+    Named,
+    Unnamed,
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        let Some(fetches) = self.fetches.upgrade() else {
+            return;
+        };
+        for part in &self.parts {
+            match part.owner == fetches.id {
+                true => fetches.end_part(self.number),
+                false => (fetches.lists).add_unhurried(part.owner, Row::EndSession(self.number)),
+            }
         }
     }
+}
 
-    #[test]
-    fn incremental_responses_contain_only_changes() {
-        let now = Instant::now();
-        let mut sessions = FetchSessionCache::new(10, SessionIds::new(1, 2));
-        let (session_use, partitions) = sessions
-            .begin(
-                claim(0, 0),
-                vec![fetch_partition(0, 0), fetch_partition(1, 0)],
-                &[],
-                now,
-            )
-            .unwrap();
-        let (id, named) = sessions
-            .end(session_use, &partitions, &[read(5), read(5)], now)
-            .unwrap();
-        assert!(id > 0);
-        assert_eq!(named, [true, true]);
+fn entry_name(topic: u32, index: i32) -> u64 {
+    u64::from(topic) << 32 | u64::from(index as u32)
+}
 
-        let (session_use, partitions) = sessions
-            .begin(claim(id, 1), vec![fetch_partition(0, 5)], &[], now)
-            .unwrap();
-        assert_eq!(partitions.len(), 2, "the session contains partition 1");
-        let (same, named) = sessions
-            .end(session_use, &partitions, &[read(5), read(6)], now)
-            .unwrap();
-        assert_eq!((same, named), (id, vec![false, true]));
-
-        let forgotten = [fetch_partition(0, 0).target, fetch_partition(1, 0).target];
-        let (session_use, partitions) = sessions
-            .begin(claim(id, 2), vec![], &forgotten, now)
-            .unwrap();
-        assert_eq!(
-            (session_use, partitions.len(), sessions.sessions.len()),
-            (FetchSessionContext::Sessionless, 0, 0)
-        );
+impl Topic {
+    pub fn find(shard: &Shard, requested: TopicName) -> Topic {
+        let mut topic = Topic {
+            name: Rc::from(&*requested.0),
+            requested,
+            route: Err(ErrorCode::UnknownTopicId),
+            is_denied: false,
+            entries: 0,
+        };
+        topic.find_again(shard);
+        topic
     }
 
-    #[test]
-    fn invalid_sessions_are_refused() {
-        let now = Instant::now();
-        let mut sessions = FetchSessionCache::new(10, SessionIds::new(0, 1));
-        let unknown = sessions.begin(claim(7, 1), vec![], &[], now);
-        assert_eq!(unknown.unwrap_err(), ErrorCode::FetchSessionIdNotFound);
-        let (session_use, partitions) = sessions
-            .begin(claim(0, 0), vec![fetch_partition(0, 0)], &[], now)
-            .unwrap();
-        let (id, _) = sessions
-            .end(session_use, &partitions, &[read(0)], now)
-            .unwrap();
-        let skipped = sessions.begin(claim(id, 2), vec![], &[], now);
-        assert_eq!(skipped.unwrap_err(), ErrorCode::InvalidFetchSessionEpoch);
-        let by_id = FetchSessionMetadata {
-            naming: TopicNaming::ById,
-            ..claim(id, 1)
+    /// A client does not send an id again when its topic has been created.
+    fn find_again(&mut self, shard: &Shard) {
+        let found = match &self.requested {
+            (name, id) if id.is_zero() => shard.route_by_name(name),
+            (_, id) => shard.route_by_id(*id),
         };
-        let mixed = sessions.begin(by_id, vec![], &[], now);
-        assert_eq!(mixed.unwrap_err(), ErrorCode::FetchSessionTopicIdError);
+        self.route = match found {
+            Some(route) => {
+                self.name = route.name.clone();
+                Ok(route)
+            }
+            None if self.name.is_empty() => Err(ErrorCode::UnknownTopicId),
+            None if shard.route_by_name(&self.name).is_some() => {
+                Err(ErrorCode::InconsistentTopicId)
+            }
+            None => Err(ErrorCode::UnknownTopicOrPartition),
+        };
     }
 
-    #[test]
-    fn a_full_cache_evicts_smaller_or_old_sessions() {
-        let now = Instant::now();
-        let mut sessions = FetchSessionCache::new(1, SessionIds::new(0, 1));
-        let mut open = |partitions: i32, is_follower, now| {
-            let partitions: Vec<_> = (0..partitions)
-                .map(|partition| fetch_partition(partition, 0))
-                .collect();
-            let reads: Vec<_> = partitions.iter().map(|_| read(0)).collect();
-            let claim = FetchSessionMetadata {
-                is_follower,
-                ..claim(0, 0)
-            };
-            let (session_use, partitions) = sessions.begin(claim, partitions, &[], now).unwrap();
-            sessions
-                .end(session_use, &partitions, &reads, now)
-                .unwrap()
-                .0
-                > 0
-        };
-        assert!(open(1, false, now));
-        assert!(!open(1, false, now));
-        assert!(open(2, false, now));
-        assert!(open(1, false, now + EVICTION_AFTER));
-        let now = now + EVICTION_AFTER;
-        assert!(open(1, true, now), "a follower evicts any consumer");
-        assert!(
-            !open(9, false, now) && !open(9, true, now),
-            "but no follower"
-        );
-        assert!(open(1, false, now + EVICTION_AFTER));
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// A denial hides whether the partition exists.
+    pub fn partition(
+        &self,
+        shard: &Shard,
+        index: i32,
+    ) -> Result<(TopicIdPartition, ShardId), ErrorCode> {
+        match &self.route {
+            _ if self.is_denied => Err(ErrorCode::TopicAuthorizationFailed),
+            Ok(route) => route.partition(shard, index),
+            Err(error) => Err(*error),
+        }
+    }
+}
+
+impl Entry {
+    /// Whether the client must get this result.
+    pub fn is_news(&self, read: &LogReadResult) -> bool {
+        let has_moved = self.sent != Some((read.high_watermark, read.log_start_offset));
+        has_moved || read.slice.is_some() || read.error != ErrorCode::None || read.is_urgent()
     }
 }

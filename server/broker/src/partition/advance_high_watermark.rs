@@ -31,14 +31,15 @@ impl Partition {
         &self,
         change: impl FnOnce(&mut PartitionMutableState, &mut CompletedDelayedOperations) -> T,
     ) -> T {
-        let mut completed = CompletedDelayedOperations::default();
+        let mut completed = self.log_writer.spare_completed.take();
         let result = change(&mut self.state.borrow_mut(), &mut completed);
-        for (wait, outcome) in completed.appends {
+        for (wait, outcome) in completed.appends.drain(..) {
             wait.gather.put(wait.slot, outcome);
         }
-        for (wait, low_watermark) in completed.deletions {
+        for (wait, low_watermark) in completed.deletions.drain(..) {
             wait.gather.put(wait.slot, low_watermark);
         }
+        self.log_writer.spare_completed.set(completed);
         result
     }
 
@@ -56,7 +57,7 @@ impl Partition {
                 }
             });
             if let Some(leader) = state.role.leader() {
-                state.fetches.mark_out_of_sync(leader);
+                state.fetches.on_replica_progress(leader);
             }
             state.finish_deletions(completed);
         });

@@ -5,7 +5,6 @@ use std::rc::Rc;
 use bytes::Bytes;
 use engine::append::{AppendOrigin, AppendRequest};
 use engine::{AppendCheckOutcome, QueuedAppend};
-use node::metrics::scalars::ShardCounterKind;
 use protocol::batch::BatchError;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
@@ -14,81 +13,59 @@ use replication::ReplicaRole;
 
 use super::advance_high_watermark::UNKNOWN_BYTES;
 use super::truncate_log::TruncationTarget;
-use super::{Acks, AppendOutcome, DelayedProduce, Partition, PartitionMutableState};
-use crate::partition::result_collector::ResultCollector;
+use super::{
+    Acks, AppendOutcome, AppendOutcomes, DelayedProduce, Partition, PartitionMutableState,
+};
 
 /// The limit of a wrapper's decompressed records.
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
-/// What a leader returned for a partition.
-#[derive(Debug)]
-pub struct FetchedRecords {
-    /// Its batches from the requested offset on. The last one may be incomplete.
-    pub records: Bytes,
+/// The offsets that a leader returned with its records.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LeaderOffsets {
     pub high_watermark: Offset,
     pub log_start: Offset,
 }
 
 impl Partition {
-    /// Appends what was fetched in the leader epoch `epoch`, and passes the outcome to `done`. The
-    /// write itself happens at the end of this turn. What does not fit into one segment is fetched
+    /// Queues what was fetched in the leader epoch `epoch` for the write at the end of this turn, and returns its size.
+    /// `done` gets the outcome, unless there is no complete batch. Its slot is that size, or 0 if the log was not fit for it.
+    /// What does not fit into one segment is fetched
     /// again, so that nothing is appended behind batches that could not be written.
     pub fn append_fetched(
         self: &Rc<Self>,
-        fetched: FetchedRecords,
+        mut records: Bytes,
         epoch: LeaderEpoch,
-        done: impl FnOnce(Result<(), ErrorCode>) + 'static,
-    ) {
-        let bytes_max = self.log().map(|log| log.config().segment_bytes_max);
-        let batches = match bytes_max.and_then(|max| split(&fetched.records, epoch, max as usize)) {
-            Ok(chunks) => chunks.into_iter().next(),
-            Err(error) => return done(Err(error)),
-        };
-        let Some(batches) = batches else {
-            self.on_fetched(&fetched, epoch);
-            return done(Ok(()));
-        };
-        if self.may_end_within_first(&batches) {
-            let this = self.clone();
-            ring::spawn(async move {
-                match this.truncate_before_first(batches.clone(), epoch).await {
-                    Ok(()) => this.append_chunk(batches, fetched, epoch, done),
-                    Err(error) => done(Err(error)),
-                }
-            });
-            return;
-        }
-        self.append_chunk(batches, fetched, epoch, done);
-    }
-
-    fn append_chunk(
-        self: &Rc<Self>,
-        batches: Bytes,
-        fetched: FetchedRecords,
-        epoch: LeaderEpoch,
-        done: impl FnOnce(Result<(), ErrorCode>) + 'static,
-    ) {
-        let (this, bytes) = (self.clone(), batches.len() as u64);
-        let gather = ResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
-            this.on_fetched(&fetched, epoch);
-            done(match outcomes[0].error {
-                ErrorCode::None => {
-                    ShardCounterKind::ReplicationBytesIn.add(bytes);
-                    Ok(())
-                }
-                error => Err(error),
-            });
-        });
+        done: Rc<dyn AppendOutcomes>,
+    ) -> Result<usize, ErrorCode> {
+        let bytes_max = self.log()?.config().segment_bytes_max;
+        let bytes = first_chunk_bytes(&records, epoch, bytes_max as usize)?;
+        records.truncate(bytes);
         let wait = DelayedProduce {
             acks: Acks::Leader,
             deadline: ring::timer::now(),
-            gather: gather.clone(),
-            slot: 0,
+            gather: done,
+            slot: bytes,
         };
+        if self.may_end_within_first(&records) {
+            let this = self.clone();
+            ring::spawn(async move {
+                match this.truncate_before_first(records.clone(), epoch).await {
+                    Ok(()) => this.enqueue_fetched(records, epoch, wait),
+                    Err(error) => wait.gather.put(0, AppendOutcome::rejected(error)),
+                }
+            });
+        } else if bytes > 0 {
+            self.enqueue_fetched(records, epoch, wait);
+        }
+        Ok(bytes)
+    }
+
+    fn enqueue_fetched(self: &Rc<Self>, batches: Bytes, epoch: LeaderEpoch, wait: DelayedProduce) {
         let queued = self.state.borrow().check_fetched(batches, epoch);
         match queued {
             Ok(queued) => self.enqueue(queued, epoch, wait, None),
-            Err(error) => gather.put(0, AppendOutcome::rejected(error)),
+            Err(error) => wait.gather.put(wait.slot, AppendOutcome::rejected(error)),
         }
     }
 
@@ -126,7 +103,7 @@ impl Partition {
     }
 
     /// The records are appended. The high watermark and the log start follow the leader's.
-    fn on_fetched(&self, fetched: &FetchedRecords, epoch: LeaderEpoch) {
+    pub fn on_fetched(&self, fetched: LeaderOffsets, epoch: LeaderEpoch) {
         self.update(|state, completed| {
             let Some(log) = state.log.get().filter(|_| state.role.epoch() == epoch) else {
                 return;
@@ -141,6 +118,7 @@ impl Partition {
             });
             if state.log.in_use().advance_log_start(log_start) {
                 state.assert_offset_order();
+                state.fetches.mark_changed();
             }
         });
     }
@@ -155,7 +133,7 @@ impl PartitionMutableState {
             leader_epoch: epoch,
             origin: AppendOrigin::Leader,
         };
-        match log.check(append) {
+        match log.check(append, None) {
             Ok(AppendCheckOutcome::Ready(queued)) => Ok(queued),
             Ok(AppendCheckOutcome::Unprepared(_)) => {
                 unreachable!("a leader's batches are stored unchanged")
@@ -165,15 +143,13 @@ impl PartitionMutableState {
     }
 }
 
-/// The complete batches up to the first one of an epoch above `epoch_max`, in chunks of up to `bytes_max`
-/// or one batch.
-fn split(
-    records: &Bytes,
+/// The size of the complete batches up to the first one of an epoch above `epoch_max`: up to `bytes_max`, or one batch.
+fn first_chunk_bytes(
+    records: &[u8],
     epoch_max: LeaderEpoch,
     bytes_max: usize,
-) -> Result<Vec<Bytes>, ErrorCode> {
-    let mut chunks = Vec::new();
-    let (mut start, mut end, mut first_offset) = (0, 0, Offset::ZERO);
+) -> Result<usize, ErrorCode> {
+    let (mut end, mut first_offset) = (0, None);
     for entry in BatchOrLegacyMessage::all(records) {
         let header = match entry.map(|entry| entry.header()) {
             Ok(header) if header.leader_epoch > epoch_max => break,
@@ -182,21 +158,13 @@ fn split(
             Err(_) if end > 0 => break, // The next fetch begins with it.
             Err(_) => return Err(ErrorCode::CorruptMessage),
         };
-        let is_full = end + header.size() - start > bytes_max
-            || header.last_offset() - first_offset > i64::from(i32::MAX);
-        if end > start && is_full {
-            chunks.push(records.slice(start..end));
-            start = end;
-        }
-        if end == start {
-            first_offset = header.base_offset;
+        let offsets = header.last_offset() - *first_offset.get_or_insert(header.base_offset);
+        if end > 0 && (end + header.size() > bytes_max || offsets > i64::from(i32::MAX)) {
+            break;
         }
         end += header.size();
     }
-    if end > start {
-        chunks.push(records.slice(start..end));
-    }
-    Ok(chunks)
+    Ok(end)
 }
 
 #[cfg(test)]
@@ -223,26 +191,26 @@ mod tests {
         (all.into(), size)
     }
 
-    /// The sizes of the appends, in batches.
-    fn sizes(records: &Bytes, size: usize, epoch_max: i32, batches_max: usize) -> Vec<usize> {
-        let chunks = split(records, LeaderEpoch(epoch_max), batches_max * size);
-        let chunks = chunks.expect("intact batches");
-        assert_eq!(chunks.concat(), records[..chunks.concat().len()]);
-        chunks.iter().map(|chunk| chunk.len() / size).collect()
+    /// The size of the append, in batches.
+    fn count(records: &[u8], size: usize, epoch_max: i32, batches_max: usize) -> usize {
+        let bytes = first_chunk_bytes(records, LeaderEpoch(epoch_max), batches_max * size).unwrap();
+        assert_eq!(bytes % size, 0);
+        bytes / size
     }
 
     #[test]
     fn complete_batches_up_to_the_epoch_are_appended() {
         let (records, size) = batches(&[3, 3, 4, 5, 4]);
-        assert_eq!(sizes(&records, size, 9, 9), [5]);
-        assert_eq!(sizes(&records, size, 9, 2), [2, 2, 1]);
-        assert_eq!(sizes(&records, size, 4, 9), [3]);
-        assert!(sizes(&records, size, 2, 9).is_empty());
-        let cut = |end| sizes(&records.slice(..end), size, 9, 9);
-        assert_eq!(cut(3 * size - 1), [2]);
-        assert_eq!(cut(2 * size + 5), [2]);
-        assert!(cut(size - 1).is_empty());
-        assert!(cut(0).is_empty());
+        assert_eq!(count(&records, size, 9, 9), 5);
+        assert_eq!(count(&records, size, 9, 2), 2);
+        assert_eq!(count(&records, size, 9, 0), 1);
+        assert_eq!(count(&records, size, 4, 9), 3);
+        assert_eq!(count(&records, size, 2, 9), 0);
+        let cut = |end| count(&records[..end], size, 9, 9);
+        assert_eq!(
+            [3 * size - 1, 2 * size + 5, size - 1, 0].map(cut),
+            [2, 2, 0, 0]
+        );
     }
 
     #[test]
@@ -251,8 +219,8 @@ mod tests {
         let mut damaged = records.to_vec();
         damaged[size + 16] = 9; // The format.
         let damaged = Bytes::from(damaged);
-        assert_eq!(sizes(&damaged, size, 9, 9), [1]);
-        let first = split(&damaged.slice(size..), LeaderEpoch(9), 1 << 20);
+        assert_eq!(count(&damaged, size, 9, 9), 1);
+        let first = first_chunk_bytes(&damaged[size..], LeaderEpoch(9), 1 << 20);
         assert_eq!(first, Err(ErrorCode::CorruptMessage));
     }
 }

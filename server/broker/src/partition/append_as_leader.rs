@@ -37,7 +37,7 @@ struct AppendAwaitingValidation {
 
 /// An append that is prepared on another thread, because that takes long.
 struct OffloadedValidation {
-    preparation: UnvalidatedAppend,
+    preparation: Box<UnvalidatedAppend>,
     /// The leader epoch in which it was accepted.
     epoch: LeaderEpoch,
     wait: DelayedProduce,
@@ -170,26 +170,18 @@ impl Partition {
             leader_epoch: epoch,
             origin: arrival.origin,
         };
-        let prepared = match log.check(append) {
-            Ok(AppendCheckOutcome::Ready(queued)) => Ok(queued),
-            Ok(AppendCheckOutcome::Unprepared(preparation)) => {
-                match preparation.run_if_small(Some(clock::now_ms())) {
-                    Some(prepared) => prepared,
-                    None => {
-                        return Some(OffloadedValidation {
-                            preparation,
-                            epoch,
-                            wait,
-                            size,
-                        });
-                    }
-                }
-            }
-            Err(error) => Err(error),
-        };
+        let checked = log.check(append, Some(clock::turn_ms()));
         drop(state);
-        match prepared {
-            Ok(queued) => self.enqueue(queued, epoch, wait, Some(size)),
+        match checked {
+            Ok(AppendCheckOutcome::Ready(queued)) => self.enqueue(queued, epoch, wait, Some(size)),
+            Ok(AppendCheckOutcome::Unprepared(preparation)) => {
+                return Some(OffloadedValidation {
+                    preparation,
+                    epoch,
+                    wait,
+                    size,
+                });
+            }
             Err(error) => self.fail(wait, Some(size), &error),
         }
         None
@@ -218,7 +210,7 @@ impl Partition {
         let start = state.writer.try_begin();
         drop(state);
         if start {
-            ring::spawn(self.clone().write_queued());
+            self.write_queued();
         }
     }
 

@@ -1,5 +1,5 @@
-//! A fetch that waits for bytes on one shard. It is woken once the watched partitions have committed
-//! as many bytes as it still needs. A follower's fetch may also need a number of appends.
+//! A reader without a fetch session that waits for bytes on one shard. It is woken once the watched partitions have
+//! committed as many bytes as it still needs.
 //!
 //! Belongs to the shard that owns the partitions; the fetch may be on another one. Invariant: it is
 //! woken at most once.
@@ -10,7 +10,6 @@ use std::rc::Rc;
 /// What a delayed fetch still needs from one shard, and the callback that wakes it.
 pub struct FetchWatcher {
     needed_bytes: Cell<u64>,
-    needed_appends: Cell<u32>,
     /// `None` once the fetch is woken or cancelled.
     wake: Cell<Option<Box<dyn FnOnce()>>>,
     is_over: Cell<bool>,
@@ -21,7 +20,6 @@ impl FetchWatcher {
     pub fn new(needed_bytes: u64, wake: impl FnOnce() + 'static) -> Rc<FetchWatcher> {
         Rc::new(FetchWatcher {
             needed_bytes: Cell::new(needed_bytes),
-            needed_appends: Cell::new(0),
             wake: Cell::new(Some(Box::new(wake))),
             is_over: Cell::new(false),
         })
@@ -31,21 +29,9 @@ impl FetchWatcher {
     pub fn on_more(&self, bytes: u64) {
         let needed = self.needed_bytes.get().saturating_sub(bytes);
         self.needed_bytes.set(needed);
-        if needed == 0 && self.needed_appends.get() == 0 {
+        if needed == 0 {
             self.wake();
         }
-    }
-
-    /// Also waits for `appends` to watched partitions.
-    pub fn needs_appends(&self, appends: u32) {
-        self.needed_appends.set(appends);
-    }
-
-    /// A watched partition has grown by `appends` appends with `bytes` bytes.
-    pub fn on_appends(&self, appends: u32, bytes: u64) {
-        let needed = self.needed_appends.get().saturating_sub(appends);
-        self.needed_appends.set(needed);
-        self.on_more(bytes);
     }
 
     /// Wakes the fetch, regardless of the bytes that it still needs.

@@ -93,6 +93,9 @@ impl UnacknowledgedAppends {
         completed: &mut CompletedDelayedOperations,
     ) {
         let (front, wait, size) = self.unwritten.pop_front().expect("a result has its waiter");
+        if self.unwritten.is_empty() {
+            self.unwritten.clear(); // The next one gets the first place, which is in the cache.
+        }
         assert_eq!(front, token, "results come in the order of the appends");
         match (size, &result) {
             (None, _) => {}

@@ -84,7 +84,7 @@ impl Drop for FilesGuard {
         drop(state);
         if has_log {
             // Writes the appends that were queued meanwhile.
-            ring::spawn(partition.clone().write_queued());
+            partition.write_queued();
             partition.start_flushing();
         }
         partition.task_ended.notify();

@@ -75,11 +75,10 @@ impl Partition {
         self.wait_until(|state| state.writer.try_begin()).await;
         let now = clock::now_ms();
         let write = self.state.borrow_mut().log.in_use().start_roll(now);
-        if let Some(write) = write {
-            self.run_write(write).await;
+        match write {
+            Some(write) => self.run_write(write).await,
+            None => self.write_queued(),
         }
-        // Writes the appends that were queued meanwhile.
-        ring::spawn(self.clone().write_queued());
     }
 
     fn warn(&self, operation: &str, error: &std::io::Error) {

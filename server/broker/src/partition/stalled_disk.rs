@@ -56,16 +56,7 @@ pub(super) struct DiskWait<'a> {
 
 impl Drop for DiskWait<'_> {
     fn drop(&mut self) {
-        let waits = &mut self.partition.state.borrow_mut().disk_waits;
-        if let Some(wait) = (self.place)(waits).take()
-            && std::mem::take(&mut waits.is_reported)
-        {
-            tracing::info!(
-                partition = %self.partition.name(),
-                waited_ms = wait.since.elapsed().as_millis(),
-                "a write that hung has ended"
-            );
-        }
+        self.partition.end_disk_wait(self.place);
     }
 }
 
@@ -81,14 +72,40 @@ impl Partition {
         is_awaited.then(|| self.watch_disk(|waits| &mut waits.flush, disk))
     }
 
+    /// The same for a write of `log_writer`, which counts the writes of the disk itself.
+    pub(super) fn on_write_begun(&self, disk: MountedFileSystem) {
+        self.begin_disk_wait(|waits| &mut waits.write, disk);
+    }
+
+    pub(super) fn on_write_ended(&self) {
+        self.end_disk_wait(|waits| &mut waits.write);
+    }
+
     fn watch_disk(&self, place: Place, disk: MountedFileSystem) -> DiskWait<'_> {
-        let since = ring::timer::now();
-        self.watch_deadlines();
-        *place(&mut self.state.borrow_mut().disk_waits) = Some(DiskOperation { disk, since });
+        self.begin_disk_wait(place, disk);
         DiskWait {
             partition: self,
             place,
-            _pending: disk.begin_write(since),
+            _pending: disk.begin_write(ring::timer::now()),
+        }
+    }
+
+    fn begin_disk_wait(&self, place: Place, disk: MountedFileSystem) {
+        let since = ring::timer::now();
+        self.watch_deadlines();
+        *place(&mut self.state.borrow_mut().disk_waits) = Some(DiskOperation { disk, since });
+    }
+
+    fn end_disk_wait(&self, place: Place) {
+        let waits = &mut self.state.borrow_mut().disk_waits;
+        if let Some(wait) = place(waits).take()
+            && std::mem::take(&mut waits.is_reported)
+        {
+            tracing::info!(
+                partition = %self.name(),
+                waited_ms = wait.since.elapsed().as_millis(),
+                "a write that hung has ended"
+            );
         }
     }
 

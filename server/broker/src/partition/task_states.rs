@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use engine::compact::CompactionStopSignal;
 
-/// The task that writes to the log.
+/// Who writes to the log: the shard's `log_writer`, or a task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum LogWriteTaskState {
     /// Nothing is queued or being written.
@@ -44,13 +44,12 @@ impl LogWriteTaskState {
         }
     }
 
-    /// Ends a turn between two writes if `Partition::hold` waits. Returns whether it does.
-    pub(super) fn yield_to_hold(&mut self) -> bool {
-        let gives_way = *self == LogWriteTaskState::BusyHoldRequested;
-        if gives_way {
-            *self = LogWriteTaskState::ReservedForHold;
-        }
-        gives_way
+    /// Ends a turn between two writes. `Partition::hold` is next if it waits.
+    pub(super) fn end(&mut self) {
+        *self = match self {
+            LogWriteTaskState::BusyHoldRequested => LogWriteTaskState::ReservedForHold,
+            _ => LogWriteTaskState::Idle,
+        };
     }
 }
 
@@ -113,36 +112,30 @@ mod tests {
         let after = |mut writer: LogWriteTaskState, step: fn(&mut LogWriteTaskState) -> bool| {
             (step(&mut writer), writer)
         };
-        // From, after `try_begin`, after `try_hold`, after `yield_to_hold`.
+        // From, after `try_begin`, after `try_hold`, after `end`.
         let moves = [
-            (Idle, (true, Busy), (true, Busy), (false, Idle)),
-            (
-                Busy,
-                (false, Busy),
-                (false, BusyHoldRequested),
-                (false, Busy),
-            ),
+            (Idle, (true, Busy), (true, Busy), Idle),
+            (Busy, (false, Busy), (false, BusyHoldRequested), Idle),
             (
                 BusyHoldRequested,
                 (false, BusyHoldRequested),
                 (false, BusyHoldRequested),
-                (true, ReservedForHold),
-            ),
-            (
                 ReservedForHold,
-                (false, ReservedForHold),
-                (true, Busy),
-                (false, ReservedForHold),
             ),
         ];
-        for (from, begun, held, given) in moves {
+        for (mut from, begun, held, ended) in moves {
             assert_eq!(after(from, LogWriteTaskState::try_begin), begun, "{from:?}");
             assert_eq!(after(from, LogWriteTaskState::try_hold), held, "{from:?}");
-            assert_eq!(
-                after(from, LogWriteTaskState::yield_to_hold),
-                given,
-                "{from:?}"
-            );
+            from.end();
+            assert_eq!(from, ended);
         }
+        assert_eq!(
+            after(ReservedForHold, LogWriteTaskState::try_begin),
+            (false, ReservedForHold)
+        );
+        assert_eq!(
+            after(ReservedForHold, LogWriteTaskState::try_hold),
+            (true, Busy)
+        );
     }
 }

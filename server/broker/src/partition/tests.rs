@@ -126,7 +126,7 @@ fn open(
         high_watermark: None,
         settings: &settings,
     };
-    Partition::open(opening, ME, metadata)
+    Partition::open(opening, ME, metadata, Rc::default())
 }
 
 fn append(partition: &Rc<Partition>, acks: Acks) -> Produced {

@@ -1,56 +1,27 @@
-//! Wakes the fetches that wait for a partition's records, and marks the partition as changed in the fetch
-//! sessions of its followers.
+//! Tells the readers of a partition what has changed: marks it in fetch sessions (`changes`), and wakes the watchers of
+//! other readers.
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use replication::{Leader, fetch_linger};
 
 use super::Partition;
-use super::fetch_session_changes::DirtyFlag;
+use super::changes::{Changes, Subscription};
 use super::fetch_watcher::FetchWatcher;
-use super::task_states::LogWriteTaskState;
-
-/// A write to the page cache takes much less, unless its disk stalls.
-const WRITE_WAIT_MAX: Duration = Duration::from_millis(1);
 
 #[derive(Default)]
 pub(super) struct WaitingFetches {
+    sessions: Vec<Subscription>,
     /// They wait for committed records.
-    consumers: Vec<Rc<FetchWatcher>>,
-    /// Without a session. They also read what is not committed.
-    followers: Vec<Rc<FetchWatcher>>,
-    sessions: Vec<Rc<DirtyFlag>>,
+    watchers: Vec<Rc<FetchWatcher>>,
 }
 
 impl Partition {
-    /// Registers a fetch that waits for committed bytes. It is registered once, even if it names this
-    /// partition several times.
-    pub fn watch(&self, watch: Rc<FetchWatcher>) {
-        add_watch(&mut self.state.borrow_mut().fetches.consumers, watch);
-    }
-
-    /// Registers a follower that waits for more appended bytes, like [`Partition::watch`].
-    pub fn watch_appends(&self, watch: Rc<FetchWatcher>) {
-        add_watch(&mut self.state.borrow_mut().fetches.followers, watch);
-    }
-
-    /// Whether a write is in progress whose records need no other replica to be committed.
-    pub fn commits_by_write(&self) -> bool {
-        let state = self.state.borrow();
-        state.writer == LogWriteTaskState::Busy
-            && state.role.leader().is_some_and(|it| it.isr().len() == 1)
-    }
-
-    /// Waits for the end of such a write, but only briefly.
-    pub async fn wait_for_write(&self) {
-        if self.commits_by_write() {
-            let (sender, written) = ring::event::oneshot();
-            let watch = FetchWatcher::new(0, || sender.send(()));
-            self.watch_appends(watch.clone());
-            let _ = ring::timer::timeout(WRITE_WAIT_MAX, written).await;
-            watch.cancel();
-        }
+    /// Registers a reader that waits for committed bytes.
+    pub fn watch(&self, watcher: Rc<FetchWatcher>) {
+        let watchers = &mut self.state.borrow_mut().fetches.watchers;
+        watchers.retain(|it| !it.is_over() && !Rc::ptr_eq(it, &watcher));
+        watchers.push(watcher);
     }
 
     /// Wakes all fetches that wait for records.
@@ -58,78 +29,81 @@ impl Partition {
         self.state.borrow_mut().fetches.wake_all();
     }
 
-    /// Sets `mark` on every change that must be reported to the follower.
-    pub fn add_mark(&self, mark: &Rc<DirtyFlag>) {
-        let marks = &mut self.state.borrow_mut().fetches.sessions;
-        if !marks.iter().any(|known| Rc::ptr_eq(known, mark)) {
-            marks.push(mark.clone());
-        }
+    /// Marks a slot of a session at every change from now on.
+    pub(crate) fn subscribe(&self, changes: &Rc<Changes>, slot: u32) {
+        self.state.borrow_mut().fetches.sessions.push(Subscription {
+            changes: changes.clone(),
+            slot,
+            since: ring::timer::now(),
+        });
     }
 
-    /// The partition left the session of `mark`.
-    pub fn remove_mark(&self, mark: &Rc<DirtyFlag>) {
-        let marks = &mut self.state.borrow_mut().fetches.sessions;
-        marks.retain(|known| !Rc::ptr_eq(known, mark));
+    pub(crate) fn unsubscribe(&self, changes: &Rc<Changes>, slot: u32) {
+        let sessions = &mut self.state.borrow_mut().fetches.sessions;
+        sessions.retain(|it| it.slot != slot || !Rc::ptr_eq(&it.changes, changes));
     }
-
-    /// Marks the partition for followers that are not in sync: each of their fetches may let them join.
-    pub fn mark_for_joining(&self) {
-        let state = self.state.borrow();
-        if let Some(leader) = state.role.leader() {
-            state.fetches.mark_out_of_sync(leader);
-        }
-    }
-}
-
-fn add_watch(watches: &mut Vec<Rc<FetchWatcher>>, watch: Rc<FetchWatcher>) {
-    let last = watches.last();
-    if last.is_some_and(|last| Rc::ptr_eq(last, &watch)) {
-        return;
-    }
-    watches.retain(|watch| !watch.is_over());
-    watches.push(watch);
 }
 
 impl WaitingFetches {
-    /// The leader's log has grown by `appends` appends with `bytes` bytes.
-    pub(super) fn on_appended(&mut self, appends: usize, bytes: u64) {
-        self.followers.retain(|watch| !watch.is_over());
-        self.followers.iter().for_each(|watch| watch.on_more(bytes));
+    /// A write is about to begin whose records will be committed when it ends.
+    pub(super) fn expect_commit(&self) {
+        (self.sessions.iter()).for_each(|it| it.changes.expects_commit.set(true));
+    }
+
+    /// The log has grown by `appends` appends with `bytes` bytes.
+    pub(super) fn on_appended(&self, appends: usize, bytes: u64) {
         let appends = fetch_linger::count(appends, bytes);
-        for mark in &self.sessions {
-            mark.on_appends(appends, bytes);
+        for session in &self.sessions {
+            let changes = &session.changes;
+            if changes.reader.get().reads_to_end {
+                session.mark();
+                changes.appends.update(|sum| sum.saturating_add(appends));
+                changes.on_more(appends, bytes);
+            }
         }
     }
 
     /// Consumers can read `bytes` more.
     pub(super) fn on_committed(&mut self, bytes: u64) {
-        self.consumers.retain(|watch| !watch.is_over());
-        self.consumers.iter().for_each(|watch| watch.on_more(bytes));
-        self.mark_changed();
+        self.watchers.retain(|it| !it.is_over());
+        self.watchers.iter().for_each(|it| it.on_more(bytes));
+        for session in &self.sessions {
+            session.mark();
+            session.changes.expects_commit.set(false);
+            if !session.changes.reader.get().reads_to_end {
+                session.changes.on_more(0, bytes);
+            }
+        }
     }
 
     /// Lets all fetches read again.
     pub(super) fn wake_all(&mut self) {
-        let watches = self.followers.drain(..).chain(self.consumers.drain(..));
-        watches.for_each(|watch| watch.wake());
-        self.sessions.iter().for_each(|mark| mark.wake());
+        self.watchers.drain(..).for_each(|it| it.wake());
+        self.mark_changed();
+        self.sessions.iter().for_each(|it| it.changes.wake());
     }
 
     /// Marks the partition in all sessions, but wakes none.
     pub(super) fn mark_changed(&self) {
-        self.sessions.iter().for_each(|mark| mark.set());
+        self.sessions.iter().for_each(Subscription::mark);
     }
 
-    pub(super) fn mark_out_of_sync(&self, leader: &Leader) {
-        for mark in &self.sessions {
-            mark.set_unless_in_sync(leader);
+    /// Each fetch of a follower that is not in sync may let it join.
+    pub(super) fn on_replica_progress(&self, leader: &Leader) {
+        for session in &self.sessions {
+            let reader = session.changes.reader.get();
+            if reader.may_be_redirected
+                || reader
+                    .follower
+                    .is_some_and(|it| !leader.isr().contains(&it))
+            {
+                session.mark();
+            }
         }
     }
 
     /// Reports fetches that did not read this partition, because nothing had changed.
     pub(super) fn report_unchanged(&self, leader: &mut Leader) {
-        for mark in &self.sessions {
-            mark.report_fetch(leader);
-        }
+        self.sessions.iter().for_each(|it| it.report_fetch(leader));
     }
 }

@@ -7,20 +7,24 @@ use std::rc::Rc;
 
 use engine::append::AppendError;
 use engine::{LogFlushScope, LogWriteResult, PlannedLogWrite};
-use node::clock;
+use protocol::ids::TimestampMs;
 
 use super::Partition;
 use super::task_states::LogWriteTaskState;
 use crate::partition::unflushed_writes::LogWriteAwaitingFlush;
 
 impl Partition {
-    /// Writes the queued appends, in one write for each turn.
-    pub(super) async fn write_queued(self: Rc<Self>) {
-        ring::yield_to_end_of_turn().await;
-        while let Some(write) = self.next_write() {
-            self.run_write(write).await;
+    /// Has the queued appends written at the end of this turn. The caller has made the writer busy, and gives it up.
+    pub(super) fn write_queued(self: &Rc<Self>) {
+        let state = &mut *self.state.borrow_mut();
+        if !state.release_wanted && !state.log.in_use().has_queued() {
+            state.writer.end();
+            return self.task_ended.notify();
         }
-        self.task_ended.notify();
+        if state.role.leader().is_some_and(|it| it.isr().len() == 1) {
+            state.fetches.expect_commit();
+        }
+        self.log_writer.add(self.clone());
     }
 
     /// Gives the log's reserved space back, before the next write.
@@ -28,47 +32,49 @@ impl Partition {
         let mut state = self.state.borrow_mut();
         state.release_wanted = true;
         if state.log.get().is_some() && state.writer.try_begin() {
-            ring::spawn(self.clone().write_queued());
-        }
-    }
-
-    /// See [`engine::log::Log::drop_unused_cache`].
-    pub fn drop_unused_cache(&self) {
-        if let Some(log) = self.state.borrow_mut().log.get_mut() {
-            log.drop_unused_cache();
+            drop(state);
+            self.write_queued();
         }
     }
 
     /// `None` if the writer's turn has ended.
-    fn next_write(&self) -> Option<PlannedLogWrite> {
-        let mut state = self.state.borrow_mut();
-        if state.writer.yield_to_hold() {
-            return None;
+    pub(super) fn next_write(&self, now: TimestampMs) -> Option<PlannedLogWrite> {
+        let state = &mut *self.state.borrow_mut();
+        if state.writer != LogWriteTaskState::BusyHoldRequested {
+            let log = state.log.in_use();
+            if std::mem::take(&mut state.release_wanted)
+                && let Some(release) = log.start_release(now)
+            {
+                return Some(release);
+            }
+            if log.has_queued() {
+                return log.start_write(now);
+            }
         }
-        if std::mem::take(&mut state.release_wanted)
-            && let Some(release) = state.log.in_use().start_release(clock::now_ms())
-        {
-            return Some(release);
-        }
-        let write = state.log.in_use().start_write(clock::now_ms());
-        if write.is_none() {
-            state.writer = LogWriteTaskState::Idle;
-        }
-        write
+        state.writer.end();
+        self.task_ended.notify();
+        None
     }
 
+    /// Runs a write in the caller's task.
     pub(super) async fn run_write(self: &Rc<Self>, write: PlannedLogWrite) {
         let watched = self.watch_write(write.disk());
         let written = write.run().await;
         drop(watched);
+        self.finish_write(written);
+    }
+
+    /// Completes the appends of a write, and continues with those that were queued meanwhile.
+    pub(super) fn finish_write(self: &Rc<Self>, written: LogWriteResult) {
         self.complete_or_await_flush(self.take_back(written));
+        self.write_queued();
     }
 
     /// Returns a completed write to the log.
     fn take_back(&self, written: LogWriteResult) -> LogWriteAwaitingFlush {
         let mut state = self.state.borrow_mut();
         let log = state.log.in_use();
-        let mut done = Vec::new();
+        let mut done = self.log_writer.spare_appends.take();
         let bytes = log.finish_write(written, &mut done);
         LogWriteAwaitingFlush {
             done,
@@ -98,12 +104,11 @@ impl Partition {
     /// Completes the appends of a write, or lets them wait for the high watermark.
     pub(super) fn complete_write(
         &self,
-        finished: LogWriteAwaitingFlush,
+        mut finished: LogWriteAwaitingFlush,
         flushed: &Result<(), AppendError>,
     ) {
         let now = ring::timer::now();
         self.update(|state, completed| {
-            completed.appends.reserve(finished.done.len());
             if flushed.is_ok() {
                 state.advance(finished.bytes, completed, |role| {
                     if let Some(leader) = role.leader_mut() {
@@ -113,7 +118,7 @@ impl Partition {
                 });
                 (state.fetches).on_appended(finished.done.len(), finished.bytes);
             }
-            for (token, result) in finished.done {
+            for (token, result) in finished.done.drain(..) {
                 state.on_written(&result, now);
                 let result = flushed.clone().and(result);
                 let result = result.map_err(|error| state.outcome_of(&error, now));
@@ -121,5 +126,6 @@ impl Partition {
                 state.appends.on_written(token, result, leader, completed);
             }
         });
+        self.log_writer.spare_appends.set(finished.done);
     }
 }

@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use controller::image::MetadataImage;
 use engine::append::RecordError;
 use logging::rate_limit::LineLimit;
 use logging::text::Quoted;
@@ -18,15 +17,16 @@ use protocol::messages::produce::{
 use protocol::wire::WireEncoder;
 
 use crate::partition::AppendOutcome;
-use crate::partition_walker::Step;
+use crate::partition_walker::{PartitionWalker, Step};
 use crate::request::{ApiRequest, ConnectionCloseReason, EncodedResponse, RequestOutcome};
+use crate::shard::Shard;
 
 type ResponseStep<'a> = Step<TopicProduceData<'a>, (PartitionProduceData<'a>, AppendOutcome)>;
 
 /// A response that has the outcomes of some partitions.
 pub struct Response<'a> {
     request: &'a ApiRequest,
-    image: &'a MetadataImage,
+    shard: &'a Shard,
     /// The topic of the next partitions: its name or its id.
     topic: (Cow<'a, str>, Uuid),
     body: Body,
@@ -38,23 +38,38 @@ enum Body {
     Omitted(ResponseErrorCodeCounts),
 }
 
+/// The response with the outcomes of all partitions, in the order of the request.
+pub fn whole(
+    shard: &Shard,
+    request: &ApiRequest,
+    outcomes: impl ExactSizeIterator<Item = AppendOutcome>,
+) -> RequestOutcome {
+    let body = request.body(ProduceRequest::decode)?;
+    let mut response = Response::begin(shard, request, &body, outcomes.len());
+    let walker = PartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
+    Step::with_results(walker, outcomes).for_each(|step| response.add(step));
+    response.finish()
+}
+
 impl<'a> Response<'a> {
+    /// Makes room for a number of `partitions` at once.
     pub fn begin(
+        shard: &'a Shard,
         request: &'a ApiRequest,
-        image: &'a MetadataImage,
         asked: &ProduceRequest<'_>,
+        partitions: usize,
     ) -> Self {
         let body = if asked.acks == 0 {
             Body::Omitted(ResponseErrorCodeCounts::default())
         } else {
-            let mut encoder = request.begin_response();
+            let mut encoder = request.begin_response_of(partitions);
             let topics = asked.topic_data.len();
             ProduceResponse::default().begin(&mut encoder, request.version(), topics);
             Body::Encoded(encoder)
         };
         Response {
             request,
-            image,
+            shard,
             topic: (Cow::Borrowed(""), Uuid::ZERO),
             body,
         }
@@ -93,6 +108,7 @@ impl<'a> Response<'a> {
             Body::Omitted(codes) => codes,
         };
         let Some((error, _)) = codes.iter().find(|(code, _)| !code.is_none()) else {
+            request.quotas.exempt_time();
             return Ok(EncodedResponse::new(Vec::new()));
         };
         // As in Kafka, the codes count although no response has them.
@@ -106,9 +122,9 @@ impl<'a> Response<'a> {
     /// The name of the present topic, or its id if that is unknown.
     fn topic_name(&self) -> Cow<'_, str> {
         let (name, id) = &self.topic;
-        match self.image.topic_by_id(*id) {
+        match self.shard.route_by_id(*id) {
             _ if id.is_zero() => Cow::Borrowed(name),
-            Some(known) => Cow::Borrowed(&known.name),
+            Some(known) => Cow::Owned(known.name.to_string()),
             None => Cow::Owned(id.to_string()),
         }
     }

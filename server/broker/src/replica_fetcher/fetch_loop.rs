@@ -35,6 +35,8 @@ const WAIT_DURING_WRITES_MAX: Duration = Duration::from_millis(10);
 /// Replicates partitions from one leader, like Kafka's `ReplicaFetcherThread`.
 pub(super) struct ReplicaFetcher {
     pub(super) leader: BrokerId,
+    /// `replica.fetch.backoff.ms`.
+    pub(super) backoff: Duration,
     pub(super) replicas: RefCell<TrustedKeyMap<TopicIdPartition, Rc<FollowedPartition>>>,
     pub(super) session: RefCell<FetchSessionHandler<TopicIdPartition, TrustedKeyHashBuilder>>,
     pub(super) topics: RefCell<TopicNames>,
@@ -77,9 +79,10 @@ pub(super) enum ReplicaFetchError {
 }
 
 impl ReplicaFetcher {
-    pub(super) fn new(leader: BrokerId) -> Rc<ReplicaFetcher> {
+    pub(super) fn new(leader: BrokerId, backoff: Duration) -> Rc<ReplicaFetcher> {
         Rc::new(ReplicaFetcher {
             leader,
+            backoff,
             replicas: RefCell::default(),
             session: RefCell::default(),
             topics: RefCell::default(),
@@ -98,13 +101,13 @@ impl ReplicaFetcher {
     }
 
     /// Fetches a partition from now on, in its present leader epoch.
-    pub(super) fn add(&self, partition: Rc<Partition>) {
+    pub(super) fn add(self: &Rc<Self>, partition: Rc<Partition>) {
         let key = partition.key;
         if wire_topic_id(key.topic_id).is_zero() {
             self.has_topics_without_id.set(true);
         }
         let topic = partition.topic.clone();
-        let replica = FollowedPartition::new(partition);
+        let replica = FollowedPartition::new(partition, Rc::downgrade(self));
         let known = self.replicas.borrow_mut().insert(key, replica.clone());
         if known.is_none() {
             self.topics.borrow_mut().add(&topic, key.topic_id);
@@ -140,7 +143,7 @@ impl ReplicaFetcher {
                 continue;
             };
             self.session.borrow_mut().on_failure(None);
-            let pause = retry.on_failure(shard.config.replication.fetch_backoff);
+            let pause = retry.on_failure(self.backoff);
             if retry.is_first_failure() && !shard.is_stopping() {
                 tracing::warn!(
                     leader = self.leader.0,
@@ -261,14 +264,8 @@ impl ReplicaFetcher {
     }
 
     /// The log of a replica was written or truncated.
-    pub(super) fn end_work(
-        &self,
-        replica: &Rc<FollowedPartition>,
-        result: Result<(), ErrorCode>,
-        pause: Duration,
-    ) {
+    pub(super) fn end_work(&self, replica: &Rc<FollowedPartition>, result: Result<(), ErrorCode>) {
         self.busy.set(self.busy.get() - 1);
-        replica.update_lag();
         let next = match result {
             Ok(()) => PartitionFetchState::Fetching,
             // It follows another leader, or none.
@@ -279,7 +276,7 @@ impl ReplicaFetcher {
                         PartitionFetchState::Stopped,
                         "the partition is not copied any more, because its log directory failed",
                     ),
-                    false => (PartitionFetchState::paused_for(pause), "retrying"),
+                    false => (PartitionFetchState::paused_for(self.backoff), "retrying"),
                 };
                 tracing::error!(
                     partition = %replica.partition.name(),

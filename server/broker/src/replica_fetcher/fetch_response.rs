@@ -2,10 +2,10 @@
 
 use std::borrow::Cow;
 use std::rc::Rc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use node::TopicIdPartition;
+use node::metrics::scalars::ShardCounterKind;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
 use protocol::messages::fetch::{FetchResponse, PartitionData};
@@ -15,8 +15,9 @@ use replication::{AfterFetch, EpochEnd, LeaderFetchResult};
 use super::fetch_loop::ReplicaFetcher;
 use super::fetch_state::{FollowedPartition, PartitionFetchState};
 use crate::outbound::connection::{UndecodedInterBrokerResponse, error_of};
-use crate::partition::append_as_follower::FetchedRecords;
+use crate::partition::append_as_follower::LeaderOffsets;
 use crate::partition::truncate_log::TruncationTarget;
+use crate::partition::{AppendOutcome, AppendOutcomes};
 use crate::shard::Shard;
 
 impl ReplicaFetcher {
@@ -76,16 +77,16 @@ impl ReplicaFetcher {
                 "the leader refused a fetch"
             );
         }
-        let fetched = FetchedRecords {
-            records: match data.records {
-                Some(Records::Bytes(Cow::Borrowed(records))) => frame.slice_ref(records),
-                _ => Bytes::new(),
-            },
+        let records = match data.records {
+            Some(Records::Bytes(Cow::Borrowed(records))) => frame.slice_ref(records),
+            _ => Bytes::new(),
+        };
+        let offsets = LeaderOffsets {
             high_watermark: Offset(data.high_watermark),
             log_start: Offset(data.log_start_offset),
         };
-        if !fetched.records.is_empty() && replica.partition.is_throttled() {
-            let (bytes, now) = (fetched.records.len(), ring::timer::now());
+        if !records.is_empty() && replica.partition.is_throttled() {
+            let (bytes, now) = (records.len(), ring::timer::now());
             let mut throttle = shard.node.follower_throttle.lock().expect("lock poisoned");
             throttle.record(bytes as u64, now);
         }
@@ -94,7 +95,7 @@ impl ReplicaFetcher {
             replica.partition.on_leader_responded();
         }
         let step = replica.partition.step_after_fetch(&requested, received);
-        self.take_step(shard, replica, step, Some(fetched));
+        self.take_step(shard, replica, step, Some((records, offsets)));
     }
 
     /// Takes the next step with a partition. `fetched` is what there is to append.
@@ -103,60 +104,84 @@ impl ReplicaFetcher {
         shard: &Shard,
         replica: &Rc<FollowedPartition>,
         step: AfterFetch,
-        fetched: Option<FetchedRecords>,
+        fetched: Option<(Bytes, LeaderOffsets)>,
     ) {
-        let pause = shard.config.replication.fetch_backoff;
         match step {
             AfterFetch::Append { epoch_max } => {
-                let fetched = fetched.expect("only a fetch is followed by an append");
-                replica.leader_high_watermark.set(fetched.high_watermark);
-                if fetched.records.is_empty() {
-                    replica.update_lag();
-                    replica.partition.append_fetched(fetched, epoch_max, |_| {});
-                    // If its log start has changed, the leader must know: it waits for that.
-                    if replica.partition.fetch_position().ok() != replica.requested.get() {
-                        self.begin(replica, PartitionFetchState::Fetching);
-                    }
-                    return;
-                }
-                if ring::buffer::pool().is_over_limit()
-                    && shard.is_stalled_for_memory(&replica.partition)
-                {
-                    // The write would keep the memory of the whole response.
-                    return self.begin(replica, PartitionFetchState::paused_for(pause));
-                }
-                self.begin_work(replica);
-                let (this, written) = (self.clone(), replica.clone());
-                let done = move |result| this.end_work(&written, result, pause);
-                replica.partition.append_fetched(fetched, epoch_max, done);
+                let (records, offsets) = fetched.expect("only a fetch is followed by an append");
+                replica.leader_offsets.set((offsets, epoch_max));
+                self.append(shard, replica, records, epoch_max);
             }
-            AfterFetch::Truncate(end) => self.truncate(replica, TruncationTarget::To(end), pause),
-            AfterFetch::BeginAt(start) => {
-                self.truncate(replica, TruncationTarget::BeginAt(start), pause)
-            }
+            AfterFetch::Truncate(end) => self.truncate(replica, TruncationTarget::To(end)),
+            AfterFetch::BeginAt(start) => self.truncate(replica, TruncationTarget::BeginAt(start)),
             AfterFetch::RequestRange => self.begin(replica, PartitionFetchState::OutOfRange),
             AfterFetch::SkipTiered => self.begin(replica, PartitionFetchState::Tiered),
             AfterFetch::Fetch => self.begin(replica, PartitionFetchState::Fetching),
             AfterFetch::Pause => {
-                let pause = replica.retry.borrow_mut().on_failure(pause);
+                let pause = replica.retry.borrow_mut().on_failure(self.backoff);
                 self.begin(replica, PartitionFetchState::paused_for(pause));
             }
             AfterFetch::AwaitEpoch => self.begin(replica, PartitionFetchState::Stopped),
         }
     }
 
-    fn truncate(
-        self: &Rc<Self>,
+    fn append(
+        &self,
+        shard: &Shard,
         replica: &Rc<FollowedPartition>,
-        truncation: TruncationTarget,
-        pause: Duration,
+        records: Bytes,
+        epoch: LeaderEpoch,
     ) {
+        if records.is_empty() {
+            replica.on_fetched();
+            // If its log start has changed, the leader must know: it waits for that.
+            if replica.partition.fetch_position().ok() != replica.requested.get() {
+                self.begin(replica, PartitionFetchState::Fetching);
+            }
+            return;
+        }
+        if ring::buffer::pool().is_over_limit() && shard.is_stalled_for_memory(&replica.partition) {
+            // The write would keep the memory of the whole response.
+            return self.begin(replica, PartitionFetchState::paused_for(self.backoff));
+        }
+        self.begin_work(replica);
+        match replica
+            .partition
+            .append_fetched(records, epoch, replica.clone())
+        {
+            Ok(1..) => {}
+            Ok(0) => replica
+                .clone()
+                .put(0, AppendOutcome::rejected(ErrorCode::None)),
+            Err(error) => self.end_work(replica, Err(error)),
+        }
+    }
+
+    fn truncate(self: &Rc<Self>, replica: &Rc<FollowedPartition>, truncation: TruncationTarget) {
         self.begin_work(replica);
         let epoch = replica.partition.leader_epoch();
         let (this, replica) = (self.clone(), replica.clone());
         ring::spawn(async move {
             let truncated = replica.partition.truncate(truncation, epoch).await;
-            this.end_work(&replica, truncated, pause);
+            replica.update_lag();
+            this.end_work(&replica, truncated);
         });
+    }
+}
+
+impl AppendOutcomes for FollowedPartition {
+    fn put(self: Rc<Self>, bytes: usize, outcome: AppendOutcome) {
+        let result = match outcome.error {
+            ErrorCode::None => Ok(()),
+            error => Err(error),
+        };
+        // The leader's offsets do not apply to a log that should have been truncated.
+        if bytes > 0 || result.is_ok() {
+            self.on_fetched();
+        }
+        ShardCounterKind::ReplicationBytesIn.add(result.map_or(0, |()| bytes as u64));
+        if let Some(fetcher) = self.fetcher.upgrade() {
+            fetcher.end_work(&self, result);
+        }
     }
 }

@@ -1,26 +1,29 @@
 //! Tracks the fetch state of each partition that a fetcher replicates.
 
 use std::cell::{Cell, RefCell};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
-use protocol::ids::Offset;
+use protocol::ids::LeaderEpoch;
 use replication::FollowerFetchPosition;
 
 use crate::outbound::backoff::RetryBackoff;
 use crate::partition::Partition;
+use crate::partition::append_as_follower::LeaderOffsets;
+use crate::replica_fetcher::fetch_loop::ReplicaFetcher;
 
 /// A partition that this node follows, with its state in the fetcher.
 pub struct FollowedPartition {
     pub partition: Rc<Partition>,
+    pub(super) fetcher: Weak<ReplicaFetcher>,
     /// The position in the last request that named it.
     pub requested: Cell<Option<FollowerFetchPosition>>,
     pub activity: Cell<PartitionFetchState>,
     /// The backoff after rejected fetches. It is short at first: a new leader may not know its epoch yet, and
     /// producers wait for this follower.
     pub retry: RefCell<RetryBackoff>,
-    /// As of the last response.
-    pub leader_high_watermark: Cell<Offset>,
+    /// Those of the last response, and the leader epoch in which it was accepted.
+    pub leader_offsets: Cell<(LeaderOffsets, LeaderEpoch)>,
     /// The records below that which the log lacked after the response was written.
     pub lag: Cell<i64>,
 }
@@ -49,26 +52,37 @@ impl PartitionFetchState {
 }
 
 impl FollowedPartition {
-    pub fn new(partition: Rc<Partition>) -> Rc<FollowedPartition> {
+    pub(super) fn new(
+        partition: Rc<Partition>,
+        fetcher: Weak<ReplicaFetcher>,
+    ) -> Rc<FollowedPartition> {
         Rc::new(FollowedPartition {
             partition,
+            fetcher,
             requested: Cell::new(None),
             activity: Cell::new(PartitionFetchState::Fetching),
             retry: RefCell::default(),
-            leader_high_watermark: Cell::new(Offset::ZERO),
+            leader_offsets: Cell::new((LeaderOffsets::default(), LeaderEpoch::NONE)),
             lag: Cell::new(0),
         })
     }
 
-    /// All records of the last response are written.
+    /// The records of the last response are written, or have failed.
+    pub fn on_fetched(&self) {
+        let (offsets, epoch) = self.leader_offsets.get();
+        self.partition.on_fetched(offsets, epoch);
+        self.update_lag();
+    }
+
     pub fn update_lag(&self) {
         if let Ok(log) = self.partition.log() {
-            let lag = self
-                .leader_high_watermark
-                .get()
-                .0
-                .saturating_sub(log.log_end_offset().0);
-            self.lag.set(lag.max(0));
+            let high_watermark = self.leader_offsets.get().0.high_watermark;
+            self.lag.set(
+                high_watermark
+                    .0
+                    .saturating_sub(log.log_end_offset().0)
+                    .max(0),
+            );
         }
     }
 

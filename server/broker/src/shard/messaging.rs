@@ -7,7 +7,7 @@
 //! Invariants: messages from one shard to another keep their order. A request gets exactly one response; if
 //! its sender is dropped without one, the requesting shard panics.
 //!
-//! Requests are closures: one allocation each costs less than an enum of all requests saves.
+//! Requests are closures. Produce and Fetch send `lists` instead.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};

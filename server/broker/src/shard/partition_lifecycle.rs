@@ -78,7 +78,12 @@ impl Shard {
         );
         let deferred = restoration::deferred(self.node.broker_id, metadata, Some(&opening.log));
         let metadata = deferred.as_ref().unwrap_or(metadata);
-        let partition = Partition::open(opening, self.node.broker_id, metadata);
+        let partition = Partition::open(
+            opening,
+            self.node.broker_id,
+            metadata,
+            self.log_writer.clone(),
+        );
         partition.set_live_brokers(&self.live_brokers.borrow());
         self.adapt_leader_to_mode(&partition);
         let mut partitions = self.partitions.borrow_mut();

@@ -74,6 +74,7 @@ impl Shard {
             self.node
                 .change_placement(|planner| planner.place(replicas)),
         );
+        self.forget_routes();
     }
 }
 
@@ -85,6 +86,7 @@ impl ShardRequest for InstallPartitionOwnersShardRequest {
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
         shard.owners.replace(self.0);
+        shard.forget_routes();
         done.put(());
     }
 }

@@ -49,26 +49,29 @@ impl AppendShardRequest {
     /// Appends to each partition; its outcome goes into the slot of the same index.
     pub fn append(self, shard: &Rc<Shard>, gather: &Rc<ResultCollector<AppendOutcome>>) {
         for (slot, requested) in self.partitions.into_iter().enumerate() {
-            match requested.partition(shard, self.acks, self.stall_max) {
-                Err(error) => {
-                    requested.count_rejection(shard, error);
-                    gather.put(slot, AppendOutcome::rejected(error));
-                }
-                Ok(partition) => {
-                    let wait = DelayedProduce {
-                        acks: self.acks,
-                        deadline: self.deadline,
-                        gather: gather.clone(),
-                        slot,
-                    };
-                    partition.append(requested.batches, requested.origin, wait);
-                }
-            }
+            let wait = DelayedProduce {
+                acks: self.acks,
+                deadline: self.deadline,
+                gather: gather.clone(),
+                slot,
+            };
+            requested.append(shard, self.stall_max, wait);
         }
     }
 }
 
 impl PartitionToAppend {
+    /// Appends on the shard that owns the partition. See [`AppendShardRequest::stall_max`].
+    pub fn append(self, shard: &Shard, stall_max: Option<Duration>, wait: DelayedProduce) {
+        match self.partition(shard, wait.acks, stall_max) {
+            Ok(partition) => partition.append(self.batches, self.origin, wait),
+            Err(error) => {
+                self.count_rejection(shard, error);
+                wait.gather.put(wait.slot, AppendOutcome::rejected(error));
+            }
+        }
+    }
+
     /// The partition, if this node can append to it with these acks.
     fn partition(
         &self,

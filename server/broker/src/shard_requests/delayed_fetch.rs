@@ -1,9 +1,10 @@
-//! The wait of a fetch, on the shard of its connection: of a consumer, a follower or a share consumer.
+//! The wait of a share consumer's fetch, on the shard of its connection.
 
 use std::rc::Rc;
 use std::time::Instant;
 
-use super::fetch_records::ReadAttempt;
+use node::metrics::requests::DelayedFetchTime;
+
 use super::fetch_wakeups::FetchWakeups;
 use super::fetch_watchers::{DelayedFetchId, FetchWatchers};
 use crate::request::ApiRequest;
@@ -24,7 +25,7 @@ pub async fn read_until_enough<T>(
     shard: &Shard,
     request: &ApiRequest,
     deadline: Option<Instant>,
-    mut read: impl AsyncFnMut(ReadAttempt, Option<DelayedFetchId>) -> Next<T>,
+    mut read: impl AsyncFnMut(Option<DelayedFetchId>) -> Next<T>,
 ) -> T {
     let waits = shard.service::<FetchWakeups>();
     let waiting = waits.register();
@@ -32,18 +33,17 @@ pub async fn read_until_enough<T>(
         connection_shard: shard.id,
         number: waiting.number,
     };
-    let mut attempt = ReadAttempt::First;
     loop {
         let deadline = deadline.filter(|it| ring::timer::now() < *it && waits.may_wait());
-        let until = match read(attempt, deadline.map(|_| id)).await {
+        let until = match read(deadline.map(|_| id)).await {
             Next::Respond(response) => return response,
             Next::Wait => deadline,
             Next::WaitUntil(until) => deadline.min(Some(until)),
         };
         let timer = ring::timer::sleep_until(until.expect("a fetch that may not wait responds"));
-        let woken = ring::event::first_of(waiting.woken.wait(), timer);
-        request.metrics.wait_for_records(woken).await;
-        attempt = ReadAttempt::Repeated;
+        let time = DelayedFetchTime::begin();
+        ring::event::first_of(waiting.woken.wait(), timer).await;
+        request.metrics.on_fetch_waited(time.end());
     }
 }
 

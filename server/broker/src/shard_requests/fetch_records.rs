@@ -1,5 +1,4 @@
-//! Reads partitions for a fetch on the shard that owns them. The results refer to slices of the logs. A fetch
-//! that has to wait leaves a watcher at each partition; `partition/waiting_fetches` wakes it.
+//! Reads one partition for a fetch, on the shard that owns it. The result refers to a slice of the log.
 //!
 //! A consumer reads below the high watermark, and with read_committed below the last stable offset; at a
 //! follower these are the ones that it knows. A follower reads everything, and its fetch offset reports to
@@ -10,33 +9,23 @@ mod read_plan;
 mod read_result;
 mod remote_plan;
 
-use std::rc::Rc;
-
 use config::topic_log::DownConversionSettings;
 use engine::log::Log;
-use engine::{LogReadError, LogReadRange};
+use engine::{LogReadError, LogReadRange, ReadyOrPendingLogRead};
 use node::TopicIdPartition;
-use node::metrics::topics::{TopicCounterKind, count_without_topic};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::{EpochEnd, FollowerFetchPosition, ValidatedFollowerFetch, diverging_end};
 
-use crate::partition::fetch_watcher::FetchWatcher;
+use crate::partition::Partition;
 use crate::partition::follower_next_step::end_of;
-use crate::partition::{Partition, kafka_error};
 use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard_requests::fetch_wakeups::FetchWakeups;
-use crate::shard_requests::fetch_watchers::{FetchWatchers, WakeAfter};
-use crate::shard_requests::isr_changes::ProposedIsrChanges;
 use crate::shard_requests::leader_throttle::is_held_back;
 use crate::shard_requests::readable_replicas::ReadableReplicas;
 use crate::shard_requests::record_slice::RecordSlice;
-use read_plan::PartitionReadPlan;
+pub use read_plan::ColdRead;
 pub use read_result::LogReadResult;
-
-/// After this many bytes, the reads of one shard for a fetch are no longer copied from the caches of the logs.
-const COPIED_BYTES_MAX: usize = 1 << 20;
+pub use remote_plan::RemoteBudget;
 
 /// The isolation level of a fetch (KIP-98).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -69,7 +58,7 @@ pub enum ReadAttempt {
 }
 
 /// One partition of a fetch.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Copy)]
 pub struct PartitionToFetch {
     pub key: TopicIdPartition,
     /// The first offset to return.
@@ -102,216 +91,38 @@ pub struct ClientFormats {
     pub zstd: bool,
 }
 
-/// One fetch's partitions on one shard, in the order of the request.
-pub struct FetchShardRequest {
-    pub partitions: Vec<PartitionToFetch>,
+/// What applies to all partitions of a fetch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReadParams {
     pub isolation: FetchIsolation,
     /// The follower that fetches; `None` for a consumer.
     pub follower: Option<FetchingReplica>,
     /// The replicas that may serve the fetch.
     pub replicas: ReadableReplicas,
-    /// Whether the partitions are read again.
-    pub attempt: ReadAttempt,
     pub supports: ClientFormats,
     /// The byte limit of the response. Each partition is read as if it were the only one.
     pub max_bytes: usize,
     /// Whether each partition's first batch ignores the limits.
     pub first_batch: FirstBatch,
-    /// The fetch to wake if fewer bytes are available now, after that number of new ones.
-    pub watch: Option<WakeAfter>,
 }
 
-impl ShardRequest for FetchShardRequest {
-    type Response = Vec<LogReadResult>;
-
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<LogReadResult>>) {
-        // The watcher is registered before the read, so that bytes which arrive during a read from disk are
-        // counted.
-        let watch = self.watch.map(|watch| self.begin_watch(shard, watch));
-        let counts_reads = self.attempt == ReadAttempt::First;
-        let reader = ShardFetchReader {
-            counts_reads,
-            ..ShardFetchReader::new(self, watch)
-        };
-        let Some(writing) = reader.request.awaited_write(shard) else {
-            return reader.run(shard, |_, reads| done.put(reads));
-        };
-        let shard = shard.clone();
-        ring::spawn(async move {
-            writing.wait_for_write().await;
-            reader.run(&shard, |_, reads| done.put(reads));
-        });
-    }
-}
-
-/// The condition that carries out `wake`.
-pub fn watch_for(shard: &Rc<Shard>, wake: WakeAfter) -> Rc<FetchWatcher> {
-    let owner_shard = shard.clone();
-    FetchWatcher::new(wake.bytes, move || {
-        owner_shard.post_to(wake.fetch.connection_shard, move |there| {
-            there.service::<FetchWakeups>().wake(wake.fetch.number)
-        });
-    })
-}
-
-impl FetchShardRequest {
-    fn begin_watch(&self, shard: &Rc<Shard>, wake: WakeAfter) -> Rc<FetchWatcher> {
-        let watch = watch_for(shard, wake);
-        for requested in &self.partitions {
-            match (shard.partition(&requested.key), self.isolation) {
-                (None, _) => {}
-                (Some(partition), _) if is_held_back(shard, &partition, self.follower) => {}
-                (Some(partition), FetchIsolation::LogEnd | FetchIsolation::OwnLogEnd) => {
-                    partition.watch_appends(watch.clone())
-                }
-                (Some(partition), _) => partition.watch(watch.clone()),
-            }
-        }
-        let watchers = shard.service::<FetchWatchers>();
-        watchers.add(wake.fetch, watch.clone());
-        watch
-    }
-}
-
-/// See [`LogReadResult::available_bytes`].
-fn available_in(requested: &PartitionToFetch, read: &LogReadResult) -> u64 {
-    read.slice.as_ref().map_or(0, |slice| {
-        let available = slice.available_bytes(read.upper_bound);
-        available.map_or(u64::MAX, |it| u64::from(it).min(requested.max_bytes as u64))
-    })
-}
-
-/// The sum over all partitions of a fetch, see [`LogReadResult::available_bytes`].
-pub fn available_bytes(reads: &[LogReadResult]) -> u64 {
-    let available = reads.iter().map(|read| read.available_bytes);
-    available.fold(0, u64::saturating_add)
-}
-
-/// A fetch in progress on one shard. Its partitions are read one after another.
-pub(super) struct ShardFetchReader {
-    request: FetchShardRequest,
-    watch: Option<Rc<FetchWatcher>>,
-    reads: Vec<LogReadResult>,
-    /// A fetch counts once however often it reads, and a follower's session counts its own.
-    counts_reads: bool,
-    copied_bytes: usize,
-    remote_bytes: usize,
-}
-
-impl ShardFetchReader {
-    /// `watch` gets the number of bytes that are found.
-    pub(super) fn new(request: FetchShardRequest, watch: Option<Rc<FetchWatcher>>) -> Self {
-        ShardFetchReader {
-            watch,
-            reads: Vec::with_capacity(request.partitions.len()),
-            request,
-            counts_reads: false,
-            copied_bytes: 0,
-            remote_bytes: 0,
-        }
-    }
-
-    /// Reads all partitions, and passes them to `done` with their results.
-    pub(super) fn run(
-        mut self,
-        shard: &Rc<Shard>,
-        done: impl FnOnce(Vec<PartitionToFetch>, Vec<LogReadResult>) + 'static,
-    ) {
-        match self.read_warm(shard) {
-            None => self.finish(done),
-            Some(cold) => {
-                let shard = shard.clone();
-                ring::spawn(async move {
-                    self.read_rest(&shard, cold).await;
-                    self.finish(done);
-                });
-            }
-        }
-    }
-
-    /// Reads partitions until one needs file access, and returns that one.
-    fn read_warm(&mut self, shard: &Shard) -> Option<PartitionReadPlan> {
-        while let Some(requested) = self.request.partitions.get(self.reads.len()) {
-            match self.plan(shard, requested) {
-                Err(error) => self.push(LogReadResult::failed(error)),
-                Ok(planned) if planned.is_warm() => self.push(planned.result),
-                Ok(cold) => return Some(cold),
-            }
-        }
-        None
-    }
-
-    fn plan(
-        &self,
-        shard: &Shard,
-        requested: &PartitionToFetch,
-    ) -> Result<PartitionReadPlan, ErrorCode> {
-        let (kind, reads) = (
-            TopicCounterKind::TotalFetchRequests,
-            self.counts_reads.into(),
-        );
-        let partition = shard.hosted(&requested.key);
-        let partition = partition.inspect_err(|_| count_without_topic(kind, reads))?;
-        partition.counters.add(kind, reads);
-        let planned = self.request.fetch_partition(shard, &partition, requested);
-        let mut planned = planned.inspect_err(|error| partition.counters.on_read_failed(*error))?;
-        if planned.result.error == ErrorCode::OffsetMovedToTieredStorage
-            && self.request.follower.is_none()
-        {
-            let range = self.request.range(requested, planned.result.upper_bound);
-            return self.plan_remote_read(shard, &partition, range, planned.result);
-        }
-        if let Some(RecordSlice::Local(slice)) = &planned.result.slice
-            && self.copied_bytes < COPIED_BYTES_MAX
-        {
-            planned.result.copy = partition.log()?.cached_copy(slice);
-        }
-        Ok(planned)
-    }
-
-    /// Reads a partition that needs file access, and all after it.
-    async fn read_rest(&mut self, shard: &Shard, cold: PartitionReadPlan) {
-        let mut next = Some(cold);
-        while let Some(cold) = next {
-            let read = cold.run().await.map_err(|error| kafka_error::of_io(&error));
-            self.push(read.unwrap_or_else(LogReadResult::failed));
-            next = self.read_warm(shard);
-        }
-    }
-
-    fn push(&mut self, mut read: LogReadResult) {
-        let requested = &self.request.partitions[self.reads.len()];
-        read.available_bytes = available_in(requested, &read);
-        self.copied_bytes += read.copy.as_ref().map_or(0, Vec::len);
-        self.remote_bytes += remote_plan::bytes_of(&read).min(requested.max_bytes);
-        self.reads.push(read);
-    }
-
-    fn finish(self, done: impl FnOnce(Vec<PartitionToFetch>, Vec<LogReadResult>)) {
-        if let Some(watch) = self.watch {
-            match self.reads.iter().any(LogReadResult::is_urgent) {
-                true => watch.cancel(),
-                false => watch.found(available_bytes(&self.reads)),
-            }
-        }
-        done(self.request.partitions, self.reads);
-    }
-}
-
-impl FetchShardRequest {
-    /// The steps of a fetch of one partition. The records are included if their position is in memory.
-    fn fetch_partition(
+impl ReadParams {
+    /// Fills `result`, and returns the part of the read that needs files, if there is one. After
+    /// OFFSET_MOVED_TO_TIERED_STORAGE the result has the partition's offsets: a follower takes its log start from them.
+    pub fn read(
         &self,
         shard: &Shard,
         partition: &Partition,
         requested: &PartitionToFetch,
-    ) -> Result<PartitionReadPlan, ErrorCode> {
+        attempt: ReadAttempt,
+        result: &mut LogReadResult,
+    ) -> Result<Option<Box<ColdRead>>, ErrorCode> {
         self.check_role(partition, requested)?;
         check_format(partition.conversion(), self.supports)?;
-        let mut result = bounds(partition, self.isolation)?;
+        set_bounds(result, partition, self.isolation)?;
         result.nearer_replica = self.nearer_replica(partition, requested);
         if result.nearer_replica.is_some() {
-            return Ok(PartitionReadPlan::warm(result));
+            return Ok(None);
         }
         let log = partition.log()?;
         let diverging = find_divergence(&log, requested);
@@ -321,32 +132,35 @@ impl FetchShardRequest {
         }
         result.diverging = diverging?;
         if result.diverging.is_some() {
-            return Ok(PartitionReadPlan::warm(result));
+            return Ok(None);
         }
-        let range = self.range(requested, result.upper_bound);
-        let mut planned = self.plan_read(&log, range, result)?;
-        if planned.result.error != ErrorCode::None {
-            return Ok(planned);
-        }
+        let cold = self.find_records(&log, self.range(requested, result.upper_bound), result)?;
         drop(log);
-        match (self.follower, self.attempt) {
-            (None, _) => partition.on_sent(planned.result.upper_bound),
-            (Some(follower), ReadAttempt::First) => {
-                let log_start = planned.result.log_start_offset;
-                commit_replicated(shard, partition, follower, requested, log_start);
-                // The high watermark may have moved just now.
-                planned.result = bounds(partition, self.isolation)?;
-            }
-            (Some(_), ReadAttempt::Repeated) => {}
+        if result.error != ErrorCode::None {
+            return Ok(None);
         }
-        if let Some(follower) = self.follower {
-            planned.result.is_hand_over = partition.on_read_by_follower(follower.broker);
+        let Some(follower) = self.follower else {
+            partition.on_sent(result.upper_bound);
+            return Ok(cold);
+        };
+        if attempt == ReadAttempt::First {
+            commit_replicated(
+                shard,
+                partition,
+                follower,
+                requested,
+                result.log_start_offset,
+            );
+            // The high watermark may have moved just now.
+            set_bounds(result, partition, self.isolation)?;
         }
-        if is_held_back(shard, partition, self.follower) {
-            return Ok(PartitionReadPlan::warm(planned.result));
+        result.is_hand_over = partition.on_read_by_follower(follower.broker);
+        if is_held_back(shard, partition, follower) {
+            result.slice = None;
+            return Ok(None);
         }
-        planned.result.is_throttled = self.follower.is_some() && partition.is_throttled();
-        Ok(planned.skip_empty_lookup().use_ready_records())
+        result.is_throttled = partition.is_throttled();
+        Ok(cold)
     }
 
     /// Whether a follower whose log diverges may have committed records that this one lacks.
@@ -365,23 +179,37 @@ impl FetchShardRequest {
         }
     }
 
-    fn plan_read(
+    fn find_records(
         &self,
         log: &Log,
         range: LogReadRange,
-        mut result: LogReadResult,
-    ) -> Result<PartitionReadPlan, ErrorCode> {
-        let read = log.read(range);
-        if let Err(error @ LogReadError::Tiered { .. }) = read {
-            // A follower takes its log start from this result.
-            result.error = error.code();
-            return Ok(PartitionReadPlan::warm(result));
+        result: &mut LogReadResult,
+    ) -> Result<Option<Box<ColdRead>>, ErrorCode> {
+        let mut records = None;
+        match log.read_tail(&range) {
+            Some(tail) => result.set_records(RecordSlice::Tail(tail)),
+            None => match log.read(range) {
+                Ok(read) => records = Some(read),
+                Err(error @ LogReadError::Tiered { .. }) => result.error = error.code(),
+                Err(error) => return Err(error.code()),
+            },
         }
-        Ok(PartitionReadPlan {
-            records: Some(read.map_err(|error| error.code())?),
-            aborted: (self.isolation == FetchIsolation::ReadCommitted)
-                .then(|| log.aborted_transactions(range.offset, range.upper_bound)),
-            result,
+        let mut aborted = None;
+        if self.isolation == FetchIsolation::ReadCommitted {
+            result.aborted = Some(Vec::new());
+            if records.is_some() || result.slice.is_some() {
+                let look_up = log.aborted_transactions(range.offset, range.upper_bound);
+                // Most logs have none.
+                aborted = Some(look_up).filter(|it| !it.is_empty());
+            }
+        }
+        Ok(match (records, aborted) {
+            (None, None) => None,
+            (Some(ReadyOrPendingLogRead::Ready(slice)), None) => {
+                result.set_records(RecordSlice::File(slice));
+                None
+            }
+            (records, aborted) => Some(Box::new(ColdRead { records, aborted })),
         })
     }
 }
@@ -398,33 +226,22 @@ fn find_divergence(log: &Log, requested: &PartitionToFetch) -> Result<Option<Epo
     diverging_end(&position, range, |epoch| end_of(log, epoch))
 }
 
-/// The offsets of a partition, without records.
-fn bounds(partition: &Partition, isolation: FetchIsolation) -> Result<LogReadResult, ErrorCode> {
-    let high_watermark = partition.high_watermark();
-    let last_stable_offset = partition.last_stable_offset()?;
-    let log_start_offset = partition.log()?.log_start_offset();
-    Ok(LogReadResult {
-        error: ErrorCode::None,
-        topic_id: partition.key.topic_id,
-        high_watermark,
-        last_stable_offset,
-        log_start_offset,
-        upper_bound: match isolation {
-            FetchIsolation::ReadUncommitted => high_watermark,
-            FetchIsolation::ReadCommitted => last_stable_offset,
-            FetchIsolation::LogEnd | FetchIsolation::OwnLogEnd => partition.written_end()?,
-        },
-        diverging: None,
-        nearer_replica: None,
-        aborted: None,
-        available_bytes: 0,
-        is_throttled: false,
-        is_hand_over: false,
-        store_wait: None,
-        slice: None,
-        copy: None,
-        converted: None,
-    })
+fn set_bounds(
+    result: &mut LogReadResult,
+    partition: &Partition,
+    isolation: FetchIsolation,
+) -> Result<(), ErrorCode> {
+    let log = partition.log()?;
+    result.error = ErrorCode::None;
+    result.high_watermark = partition.high_watermark();
+    result.last_stable_offset = log.last_stable_offset(result.high_watermark);
+    result.log_start_offset = log.log_start_offset();
+    result.upper_bound = match isolation {
+        FetchIsolation::ReadUncommitted => result.high_watermark,
+        FetchIsolation::ReadCommitted => result.last_stable_offset,
+        FetchIsolation::LogEnd | FetchIsolation::OwnLogEnd => partition.written_end()?,
+    };
+    Ok(())
 }
 
 /// The follower has the records below the offset that it fetches from. That may advance the high watermark,
@@ -446,7 +263,7 @@ fn commit_replicated(
     partition.on_replica_progress(|leader| {
         leader.on_follower_fetch(&fetch, log_start);
     });
-    shard.service::<ProposedIsrChanges>().collect(partition);
+    shard.isr_changes.collect(partition);
 }
 
 /// Checks that the client supports the topic's compression, and that records may be converted if it

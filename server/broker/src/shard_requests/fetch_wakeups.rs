@@ -64,11 +64,6 @@ impl FetchWakeups {
         }
     }
 
-    /// The number of waiting fetches.
-    pub fn count(&self) -> usize {
-        self.waiting.borrow().len()
-    }
-
     /// Whether a fetch may wait.
     pub fn may_wait(&self) -> bool {
         !self.ended.get()

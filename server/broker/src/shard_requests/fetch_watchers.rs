@@ -6,8 +6,9 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 use crate::partition::fetch_watcher::FetchWatcher;
-use crate::shard::ShardId;
 use crate::shard::services::PerShardService;
+use crate::shard::{Shard, ShardId};
+use crate::shard_requests::fetch_wakeups::FetchWakeups;
 
 /// Identifies a waiting fetch on all shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -23,6 +24,16 @@ pub struct DelayedFetchId {
 pub struct WakeAfter {
     pub fetch: DelayedFetchId,
     pub bytes: u64,
+}
+
+/// The condition that carries out `wake`.
+pub fn watch_for(shard: &Rc<Shard>, wake: WakeAfter) -> Rc<FetchWatcher> {
+    let owner_shard = shard.clone();
+    FetchWatcher::new(wake.bytes, move || {
+        owner_shard.post_to(wake.fetch.connection_shard, move |there| {
+            there.service::<FetchWakeups>().wake(wake.fetch.number)
+        });
+    })
 }
 
 /// The watchers of delayed fetches, on the shard that owns the partitions.

@@ -5,12 +5,8 @@ use crate::shard::Shard;
 use crate::shard_requests::fetch_records::{FetchingReplica, LogReadResult};
 
 /// Whether a follower gets no records now, because this node has sent more than allowed.
-pub fn is_held_back(
-    shard: &Shard,
-    partition: &Partition,
-    follower: Option<FetchingReplica>,
-) -> bool {
-    if !follower.is_some_and(|follower| partition.may_hold_back(follower.broker)) {
+pub fn is_held_back(shard: &Shard, partition: &Partition, follower: FetchingReplica) -> bool {
+    if !partition.may_hold_back(follower.broker) {
         return false;
     }
     let rate_max = shard.borrow_live().replication.leader_throttled_rate;

@@ -7,7 +7,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use crate::partition::Partition;
-use crate::shard_requests::fetch_records::{FetchShardRequest, PartitionToFetch};
+use crate::shard_requests::fetch_records::{PartitionToFetch, ReadParams};
 
 /// The replicas that may serve a fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub enum ReadableReplicas {
     Near(Arc<[BrokerId]>),
 }
 
-impl FetchShardRequest {
+impl ReadParams {
     /// Rejects a fetch that only the leader may serve unless this node leads, and brokers that have no
     /// replica of the partition.
     pub(super) fn check_role(

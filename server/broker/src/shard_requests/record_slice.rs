@@ -1,37 +1,40 @@
-//! The batches that a read returns: a part of a local segment's file, or of a buffer from the store. Neither is copied
+//! The batches that a read returns: a part of a log's tail in memory, of a segment's file, or of a buffer. None is copied
 //! before it is sent.
 
 use std::io;
 use std::ops::{ControlFlow, Range};
 
 use bytes::Bytes;
-use engine::{LogSlice, SliceBatch};
+use engine::{LogSlice, SliceBatch, TailSlice};
 use protocol::ids::Offset;
 use ring::net::BytesOrFileSliceToSend;
 
 #[derive(Debug, Clone)]
 pub enum RecordSlice {
-    Local(LogSlice),
-    /// Counts for the store's memory limit until it is dropped.
-    Remote(Bytes),
+    Tail(TailSlice),
+    File(LogSlice),
+    /// From the store, or converted for an old client. Counts for a memory limit until it is dropped.
+    Buffer(Bytes),
 }
 
 impl RecordSlice {
     /// Keeps only these bytes.
     pub fn narrow(&mut self, kept: Range<u32>) {
         match self {
-            Self::Local(slice) => {
+            Self::Tail(slice) => slice.narrow(kept),
+            Self::File(slice) => {
                 slice.position += u64::from(kept.start);
                 slice.len = kept.end - kept.start;
             }
-            Self::Remote(bytes) => *bytes = bytes.slice(kept.start as usize..kept.end as usize),
+            Self::Buffer(bytes) => *bytes = bytes.slice(kept.start as usize..kept.end as usize),
         }
     }
 
     pub fn len(&self) -> u32 {
         match self {
-            Self::Local(slice) => slice.len,
-            Self::Remote(bytes) => bytes.len() as u32,
+            Self::Tail(slice) => slice.len(),
+            Self::File(slice) => slice.len,
+            Self::Buffer(bytes) => bytes.len() as u32,
         }
     }
 
@@ -42,48 +45,55 @@ impl RecordSlice {
     /// The size of the first batch of a slice that was not narrowed.
     pub fn first_batch_bytes(&self) -> u32 {
         match self {
-            Self::Local(slice) => slice.first_batch_bytes,
-            Self::Remote(bytes) => SliceBatch::all(bytes).next().map_or(0, |it| it.bytes.end),
+            Self::Tail(slice) => slice.first_batch_bytes,
+            Self::File(slice) => slice.first_batch_bytes,
+            Self::Buffer(bytes) => SliceBatch::all(bytes).next().map_or(0, |it| it.bytes.end),
         }
     }
 
     /// The bytes from its start up to `upper_bound`; `None` if they continue in later segments.
     pub fn available_bytes(&self, upper_bound: Offset) -> Option<u32> {
         match self {
-            Self::Local(slice) if slice.segment_end >= upper_bound => Some(slice.available_bytes),
-            Self::Local(_) | Self::Remote(_) => None,
+            Self::Tail(slice) => Some(slice.available_bytes),
+            Self::File(slice) if slice.segment_end >= upper_bound => Some(slice.available_bytes),
+            Self::File(_) | Self::Buffer(_) => None,
         }
     }
 
     /// See [`LogSlice::visit_batches`].
     pub async fn visit_batches(
         &self,
-        copy: Option<&[u8]>,
         visit: impl FnMut(SliceBatch) -> ControlFlow<()>,
     ) -> io::Result<()> {
         match self {
-            Self::Local(slice) if slice.len < slice.first_batch_bytes.max(1) => {}
-            Self::Local(slice) => slice.visit_batches(copy, visit).await?,
-            Self::Remote(bytes) => _ = SliceBatch::all(bytes).try_for_each(visit),
+            Self::Tail(slice) => _ = slice.batches().try_for_each(visit),
+            Self::File(slice) if slice.len < slice.first_batch_bytes.max(1) => {}
+            Self::File(slice) => slice.visit_batches(visit).await?,
+            Self::Buffer(bytes) => _ = SliceBatch::all(bytes).try_for_each(visit),
         }
         Ok(())
     }
 
     pub async fn into_bytes(self) -> io::Result<Bytes> {
         match self {
-            Self::Local(slice) => Ok(slice.bytes().await?.freeze()),
-            Self::Remote(bytes) => Ok(bytes),
+            Self::Tail(slice) => Ok(Vec::from_iter(slice.into_pieces()).concat().into()),
+            Self::File(slice) => Ok(slice.bytes().await?.freeze()),
+            Self::Buffer(bytes) => Ok(bytes),
         }
     }
 
-    pub fn into_piece(self) -> BytesOrFileSliceToSend {
+    /// Adds it to what is sent.
+    pub fn send(self, pieces: &mut Vec<BytesOrFileSliceToSend>) {
         match self {
-            Self::Local(slice) => BytesOrFileSliceToSend::File {
+            Self::Tail(slice) => {
+                pieces.extend(slice.into_pieces().map(BytesOrFileSliceToSend::Bytes))
+            }
+            Self::File(slice) => pieces.push(BytesOrFileSliceToSend::File {
                 file: slice.file,
                 position: slice.position,
                 len: slice.len,
-            },
-            Self::Remote(bytes) => BytesOrFileSliceToSend::Bytes(bytes),
+            }),
+            Self::Buffer(bytes) => pieces.push(BytesOrFileSliceToSend::Bytes(bytes)),
         }
     }
 }

@@ -100,14 +100,28 @@ impl HandlerMetricLabelAndRemoteTime {
         self.remote_time.set(self.remote_time.get().max(time));
     }
 
-    /// Runs the wait of a fetch for records.
-    pub async fn wait_for_records<T>(&self, wait: impl Future<Output = T>) -> T {
-        let _delayed = ShardGaugeGuard::new(ShardGaugeKind::DelayedFetches);
-        let began = ring::timer::read_clock();
-        let outcome = wait.await;
-        let waited = ring::timer::latest().saturating_duration_since(began);
-        self.remote_time.set(self.remote_time.get() + waited);
-        outcome
+    /// A fetch has waited for records.
+    pub fn on_fetch_waited(&self, time: Duration) {
+        self.remote_time.set(self.remote_time.get() + time);
+    }
+}
+
+/// One wait of a fetch for records.
+pub struct DelayedFetchTime {
+    began: Instant,
+    _delayed: ShardGaugeGuard,
+}
+
+impl DelayedFetchTime {
+    pub fn begin() -> DelayedFetchTime {
+        DelayedFetchTime {
+            began: ring::timer::read_clock(),
+            _delayed: ShardGaugeGuard::new(ShardGaugeKind::DelayedFetches),
+        }
+    }
+
+    pub fn end(self) -> Duration {
+        ring::timer::latest().saturating_duration_since(self.began)
     }
 }
 

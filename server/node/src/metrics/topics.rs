@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
+use slab::Slab;
 
 use super::scalars::ShardLocalCounter;
 use super::with_counters;
@@ -44,7 +45,7 @@ pub struct TopicCounters {
     of_broker: Rc<[ShardLocalCounter; TOPIC_COUNTER_KINDS]>,
     /// The topic's name and the number of its replicas on this shard, if there are any.
     replicas: RefCell<Option<(Arc<str>, usize)>>,
-    follower_sessions: RefCell<Vec<FollowerSessionTopicFetchCount>>,
+    sessions: RefCell<Slab<SessionFetches>>,
 }
 
 /// A record set as the leader has received it.
@@ -74,7 +75,7 @@ impl TopicCounters {
                     own: Default::default(),
                     of_broker: counters.topics.of_broker.clone(),
                     replicas: RefCell::default(),
-                    follower_sessions: RefCell::default(),
+                    sessions: RefCell::default(),
                 })
             };
             let mut by_id = counters.topics.by_id.borrow_mut();
@@ -136,13 +137,11 @@ impl TopicCounters {
         });
     }
 
-    /// Counts the fetches of followers' sessions since the last call.
-    fn count_follower_fetches(&self) {
-        for session in self.follower_sessions.borrow_mut().iter_mut() {
-            let fetches = session.fetches.get();
-            let new = fetches - std::mem::replace(&mut session.counted, fetches);
-            self.own[TopicCounterKind::TotalFetchRequests as usize].add(new * session.partitions);
-        }
+    /// Counts the fetches of a session since the last call.
+    fn count_fetches(&self, session: &mut SessionFetches) {
+        let fetches = session.fetches.get();
+        let new = fetches - std::mem::replace(&mut session.counted, fetches);
+        self.own[TopicCounterKind::TotalFetchRequests as usize].add(new * session.partitions);
     }
 }
 
@@ -162,61 +161,57 @@ pub fn forget_deleted_topics(exists: impl Fn(Uuid) -> bool) {
     });
 }
 
-/// Counts the fetches of a follower's session on one shard.
+/// Counts the fetches of a session on one shard.
 ///
 /// Each of them is a read of all its partitions, although only those that changed are looked at. A topic therefore
 /// multiplies its partitions in the session by the fetches when it is scraped, or when that number changes.
 #[derive(Default)]
-pub struct FollowerSessionFetchCounter(Rc<ShardLocalCounter>);
+pub struct SessionFetchCounter {
+    fetches: Rc<ShardLocalCounter>,
+    /// The session's key in each of its topics, by the address of the topic's counters.
+    keys: BTreeMap<usize, usize>,
+}
 
-struct FollowerSessionTopicFetchCount {
+struct SessionFetches {
     fetches: Rc<ShardLocalCounter>,
     partitions: u64,
     /// The fetches that are in the topic's counter.
     counted: u64,
 }
 
-/// Counts the fetches of a session for a partition's topic until it is dropped.
-pub struct FollowerPartitionFetchCountGuard {
-    topic: Rc<TopicCounters>,
-    fetches: Rc<ShardLocalCounter>,
-}
-
-impl FollowerSessionFetchCounter {
+impl SessionFetchCounter {
     /// Counts a fetch of the session, which has this number of partitions on the shard.
     pub fn on_fetch(&self, partitions: usize) {
-        self.0.add(1);
+        self.fetches.add(1);
         count_without_topic(TopicCounterKind::TotalFetchRequests, partitions as u64);
     }
 
-    pub fn add_partition(&self, topic: &Rc<TopicCounters>) -> FollowerPartitionFetchCountGuard {
-        topic.count_follower_fetches();
-        let mut sessions = topic.follower_sessions.borrow_mut();
-        match sessions
-            .iter_mut()
-            .find(|it| Rc::ptr_eq(&it.fetches, &self.0))
-        {
-            Some(session) => session.partitions += 1,
-            None => sessions.push(FollowerSessionTopicFetchCount {
-                fetches: self.0.clone(),
-                partitions: 1,
-                counted: self.0.get(),
-            }),
-        }
-        FollowerPartitionFetchCountGuard {
-            topic: topic.clone(),
-            fetches: self.0.clone(),
-        }
+    /// The caller keeps `topic` until it calls [`Self::remove_partition`].
+    pub fn add_partition(&mut self, topic: &Rc<TopicCounters>) {
+        let mut sessions = topic.sessions.borrow_mut();
+        let key = *self
+            .keys
+            .entry(Rc::as_ptr(topic).addr())
+            .or_insert_with(|| {
+                sessions.insert(SessionFetches {
+                    fetches: self.fetches.clone(),
+                    partitions: 0,
+                    counted: self.fetches.get(),
+                })
+            });
+        topic.count_fetches(&mut sessions[key]);
+        sessions[key].partitions += 1;
     }
-}
 
-impl Drop for FollowerPartitionFetchCountGuard {
-    fn drop(&mut self) {
-        self.topic.count_follower_fetches();
-        (self.topic.follower_sessions.borrow_mut()).retain_mut(|session| {
-            session.partitions -= u64::from(Rc::ptr_eq(&session.fetches, &self.fetches));
-            session.partitions > 0
-        });
+    pub fn remove_partition(&mut self, topic: &Rc<TopicCounters>) {
+        let (mut sessions, address) = (topic.sessions.borrow_mut(), Rc::as_ptr(topic).addr());
+        let key = self.keys[&address];
+        topic.count_fetches(&mut sessions[key]);
+        sessions[key].partitions -= 1;
+        if sessions[key].partitions == 0 {
+            sessions.remove(key);
+            self.keys.remove(&address);
+        }
     }
 }
 
@@ -253,7 +248,7 @@ impl ShardTopicCounters {
         let after = copied.last().map(|it| Bound::Excluded(it.id));
         let next = by_id.range((after.unwrap_or(Bound::Unbounded), Bound::Unbounded));
         copied.extend(next.take(count_max).map(|(id, topic)| {
-            topic.count_follower_fetches();
+            (topic.sessions.borrow_mut().iter_mut()).for_each(|(_, it)| topic.count_fetches(it));
             let replicas = topic.replicas.borrow();
             TopicCountersSnapshot {
                 id: *id,
@@ -302,14 +297,17 @@ mod tests {
     #[test]
     fn a_fetch_of_a_session_counts_for_each_of_its_partitions() {
         let (topic, other_topic) = (TopicCounters::of(id(1)), TopicCounters::of(id(2)));
-        let sessions: [FollowerSessionFetchCounter; 2] = Default::default();
-        let first = sessions[0].add_partition(&topic);
+        let mut sessions: [SessionFetchCounter; 2] = Default::default();
+        sessions[0].add_partition(&topic);
         sessions[0].on_fetch(1);
-        let _more = [&topic, &other_topic].map(|it| sessions[0].add_partition(it));
-        let of_other_session = sessions[1].add_partition(&topic);
+        sessions[0].add_partition(&topic);
+        sessions[0].add_partition(&other_topic);
+        sessions[1].add_partition(&topic);
         sessions[0].on_fetch(3);
         sessions[1].on_fetch(1);
-        drop((first, of_other_session));
+        sessions
+            .iter_mut()
+            .for_each(|it| it.remove_partition(&topic));
         sessions[0].on_fetch(2);
         let counts: Vec<_> = copy().iter().map(|it| it.values[FETCHES]).collect();
         assert_eq!(counts, [5, 2]);

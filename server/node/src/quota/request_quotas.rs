@@ -4,10 +4,7 @@
 //! refused.
 
 use std::cell::Cell;
-use std::future::poll_fn;
-use std::pin::Pin;
 use std::rc::Rc;
-use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use controller::quotas::levels::ClientQuotaKind;
@@ -218,27 +215,28 @@ impl QuotasOfRequest {
         response.set_throttle_time_ms(time_ms as i32);
     }
 
-    /// Returns the handler's future, whose time is measured if the client has a quota for it. As in Kafka, a produce
-    /// request with acks=0 is exempt: the only one whose outcome `has_no_response`.
-    pub fn measure<T: 'static>(
-        self,
-        shard: &Rc<ShardQuotas>,
-        mut handler: Pin<Box<dyn Future<Output = T>>>,
-        has_no_response: fn(&T) -> bool,
-    ) -> Pin<Box<dyn Future<Output = T>>> {
-        let Some(request) = self.0.filter(|it| it.client.request_time.is_some()) else {
-            return handler;
-        };
-        let shard = shard.clone();
-        Box::pin(poll_fn(move |context| {
-            let time = request.client.request_time.as_ref().expect("checked above");
-            let step = || time.run(|| handler.as_mut().poll(context));
-            let outcome = shard.while_measuring(&time.uncounted, step);
-            if matches!(&outcome, Poll::Ready(outcome) if has_no_response(outcome)) {
-                time.discard();
-            }
-            outcome
-        }))
+    /// Runs a step of the request, whose time is measured if the client has a quota for it.
+    #[inline]
+    pub fn measure<T>(&self, shard: &ShardQuotas, step: impl FnOnce() -> T) -> T {
+        match self
+            .0
+            .as_ref()
+            .and_then(|it| it.client.request_time.as_ref())
+        {
+            None => step(),
+            Some(time) => shard.while_measuring(&time.uncounted, || time.run(step)),
+        }
+    }
+
+    /// As in Kafka, the time of a produce request with acks=0 does not count.
+    pub fn exempt_time(&self) {
+        if let Some(time) = self
+            .0
+            .as_ref()
+            .and_then(|it| it.client.request_time.as_ref())
+        {
+            time.discard();
+        }
     }
 
     fn of_fetch(&self) -> Option<(&RequestQuotaAccountingState, &QuotaBucketWithLimit)> {

@@ -3,7 +3,6 @@
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
 use config::QuotaWindowDurations;
@@ -114,19 +113,14 @@ impl QuotaClient {
     /// Serves a request that occupies another shard for `time`. Returns the throttle time.
     fn occupy(&self, api: ApiKey, time: Duration, error: ErrorCode, now: Instant) -> i32 {
         let request = self.begin((api, 1), 100, now);
-        let (shard, quotas) = (self.shard.clone(), request.clone());
-        let handler = Box::pin(async move {
-            shard.measured_time().expect("it is measured").add(time);
-            respond(&quotas, error.code(), now)
+        let response = request.measure(&self.shard, || {
+            self.shard
+                .measured_time()
+                .expect("it is measured")
+                .add(time);
+            respond(&request, error.code(), now)
         });
-        let mut handler = request.measure(&self.shard, handler, |_| false);
-        let outcome = handler
-            .as_mut()
-            .poll(&mut Context::from_waker(Waker::noop()));
         assert!(self.shard.measured_time().is_none());
-        let std::task::Poll::Ready(response) = outcome else {
-            panic!("the handler does not wait");
-        };
         response
     }
 

@@ -58,7 +58,7 @@ pub async fn handle(
     if refusal.code == ErrorCode::ShareSessionLimitReached {
         refusal.message = Some("The broker has group.share.max.share.sessions sessions, or they have too many partitions.".into());
         // Clients try again at once.
-        read_until_enough(&shard, &request, Some(deadline), async |_, id| {
+        read_until_enough(&shard, &request, Some(deadline), async |id| {
             id.map_or(Next::Respond(()), |_| Next::Wait)
         })
         .await;
@@ -213,7 +213,7 @@ impl Fetch {
             shard,
             call.request,
             may_wait.then_some(self.deadline),
-            async |_, id| {
+            async |id| {
                 // A member that has opened its session again no longer reads this response.
                 if self.session.is_closed() || self.session.generation() != self.generation {
                     return Next::Respond(Vec::new());

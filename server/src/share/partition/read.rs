@@ -21,8 +21,6 @@ const BATCHES_MAX: usize = 2_048;
 pub struct Delivery {
     pub acquired: Vec<Acquired>,
     pub slice: RecordSlice,
-    /// The bytes of the slice, if the log's cache has them.
-    pub copy: Option<Vec<u8>>,
 }
 
 impl SharePartition {
@@ -83,11 +81,8 @@ impl SharePartition {
             return Ok(None);
         };
         let reach = self.change(|window| window.reach(from, demand.records_max));
-        let Some(Found {
-            slice,
-            copy,
-            mut aborted,
-        }) = self.find(range(from..bound, bytes_max, first)).await?
+        let Some(Found { slice, mut aborted }) =
+            self.find(range(from..bound, bytes_max, first)).await?
         else {
             return Ok(None);
         };
@@ -98,7 +93,7 @@ impl SharePartition {
             aborted,
             ..Scan::default()
         };
-        let scanned = slice.visit_batches(copy.as_deref(), |batch| scan.add(batch));
+        let scanned = slice.visit_batches(|batch| scan.add(batch));
         scanned.await.map_err(|error| kafka_error::of_io(&error))?;
         self.waiting.read_by.set(None);
         self.waiting.changed.notify();
@@ -109,13 +104,7 @@ impl SharePartition {
         self.partition.on_sent(bound);
         let acquired =
             self.change(|window| window.acquire(self.now(), demand, from, &scan.batches));
-        Ok(acquired.and_then(|acquired| {
-            scan.trim(Delivery {
-                acquired,
-                slice,
-                copy,
-            })
-        }))
+        Ok(acquired.and_then(|acquired| scan.trim(Delivery { acquired, slice })))
     }
 }
 
@@ -185,10 +174,6 @@ impl Scan {
         let start = bytes_of(delivery.acquired.first()?.offsets.start).start;
         let end = bytes_of(delivery.acquired.last()?.offsets.end - 1).end;
         delivery.slice.narrow(start..end);
-        if let Some(copy) = &mut delivery.copy {
-            copy.truncate(end as usize);
-            copy.drain(..start as usize);
-        }
         Some(delivery)
     }
 }

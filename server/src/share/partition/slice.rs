@@ -10,7 +10,7 @@ use broker::partition::kafka_error;
 use broker::shard_requests::fetch_records::FetchIsolation;
 use broker::shard_requests::record_slice::RecordSlice;
 use broker::shard_requests::remote_reads::{RemoteRead, RemoteReads, RemoteRecords, add_aborted};
-use engine::{AbortedTransaction, LogReadError, LogReadRange, ReadyOrPendingLogRead};
+use engine::{AbortedTransaction, LogReadError, LogReadRange};
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
@@ -21,8 +21,6 @@ const REMOTE_BYTES_MAX: u32 = 1 << 20;
 
 pub(super) struct Found {
     pub slice: RecordSlice,
-    /// The bytes of the slice, if the log's cache has them.
-    pub copy: Option<Vec<u8>>,
     pub aborted: Vec<AbortedTransaction>,
 }
 
@@ -37,6 +35,19 @@ impl SharePartition {
 
     /// Returns `None` if the store is awaited.
     pub(super) async fn find(&self, range: LogReadRange) -> Result<Option<Found>, ErrorCode> {
+        let look_up = {
+            let log = self.partition.log()?;
+            let look_up = || log.aborted_transactions(range.offset, range.upper_bound);
+            self.settings.get().reads_committed.then(look_up)
+        };
+        let tail = self.partition.log()?.read_tail(&range);
+        if let Some(slice) = tail.filter(|it| !it.is_empty()).map(RecordSlice::Tail) {
+            let aborted = match look_up {
+                Some(look_up) => or_code(look_up.run().await)?,
+                None => Vec::new(),
+            };
+            return Ok(Some(Found { slice, aborted }));
+        }
         let mut read = self.partition.log()?.read(range);
         if let Err(LogReadError::Tiered {
             local_start: offset,
@@ -52,15 +63,6 @@ impl SharePartition {
             };
         }
         let read = read.map_err(|error| error.code())?;
-        let (copy, look_up) = {
-            let log = self.partition.log()?;
-            let copy = match &read {
-                ReadyOrPendingLogRead::Ready(slice) if !slice.is_empty() => log.cached_copy(slice),
-                _ => None,
-            };
-            let look_up = || log.aborted_transactions(range.offset, range.upper_bound);
-            (copy, self.settings.get().reads_committed.then(look_up))
-        };
         let slice = or_code(read.run().await)?;
         if slice.available_bytes == 0 {
             self.empty.set((range.offset, range.upper_bound));
@@ -70,8 +72,7 @@ impl SharePartition {
             None => Vec::new(),
         };
         Ok(Some(Found {
-            slice: RecordSlice::Local(slice),
-            copy,
+            slice: RecordSlice::File(slice),
             aborted,
         }))
     }
@@ -102,7 +103,7 @@ impl SharePartition {
 
 /// Applies the limits of `range`, and adds the aborts in local segments.
 async fn complete(records: RemoteRecords, range: LogReadRange) -> Result<Found, ErrorCode> {
-    let (mut slice, mut aborted) = (RecordSlice::Remote(records.bytes), records.aborted);
+    let (mut slice, mut aborted) = (RecordSlice::Buffer(records.bytes), records.aborted);
     let bytes_max = match range.min_one_batch {
         true => range.bytes_max.max(slice.first_batch_bytes()),
         false => range.bytes_max,
@@ -111,11 +112,7 @@ async fn complete(records: RemoteRecords, range: LogReadRange) -> Result<Found, 
     if let Some(look_up) = records.aborted_locally {
         add_aborted(&mut aborted, or_code(look_up.run().await)?);
     }
-    Ok(Found {
-        slice,
-        copy: None,
-        aborted,
-    })
+    Ok(Found { slice, aborted })
 }
 
 fn or_code<T>(result: io::Result<T>) -> Result<T, ErrorCode> {

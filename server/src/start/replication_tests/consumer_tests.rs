@@ -1,8 +1,6 @@
 //! Consumers that read from a follower in their rack (KIP-392), with the requests that they send.
 
-use broker::outbound::connection::{BrokerConnection as Link, PendingInterBrokerResponse};
-use broker::outbound::endpoint::endpoint_of;
-use broker::shard_requests::fetch_wakeups::FetchWakeups;
+use broker::outbound::connection::PendingInterBrokerResponse;
 use protocol::batch::BatchIter;
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use protocol::wire::Records;
@@ -13,8 +11,6 @@ const RACK_AWARE: [(&str, &str); 1] = [(
     "replica.selector.class",
     "org.apache.kafka.common.replica.RackAwareReplicaSelector",
 )];
-/// No test waits for as long as this.
-const LATE: Duration = Duration::from_secs(20);
 
 /// What a consumer sends with a fetch.
 #[derive(Clone, Copy, Debug)]
@@ -55,11 +51,7 @@ impl TestNode {
 
     /// Sends a fetch.
     async fn send_request(&self, consumer: Consumer, offset: i64) -> InFlightFetch {
-        let endpoint = endpoint_of(&self.shard, self.shard.node.broker_id).unwrap();
-        let listeners = &self.shard.node.listener_security;
-        let link = Link::open(listeners, &endpoint, "consumer".into(), LATE)
-            .await
-            .unwrap();
+        let link = self.connect().await;
         let request = FetchRequest {
             max_wait_ms: consumer.wait_max.as_millis() as i32,
             min_bytes: 1,
@@ -243,9 +235,8 @@ fn a_consumer_that_waits_at_a_follower_gets_records_and_hears_of_elections() {
             ..CONSUMER
         };
         let begin_wait = async |offset| {
-            let waits = pair.two.shard.service::<FetchWakeups>();
             let fetch = pair.two.send_request(waiting, offset).await;
-            until(|| waits.count() == 1).await;
+            until(|| Fetches::of(&pair.two.shard).waiting() == 1).await;
             fetch
         };
         let fetch = begin_wait(0).await;

@@ -1,11 +1,21 @@
 //! Followers of logs with messages of formats 0 and 1, which have no leader epochs.
 
-use broker::partition::append_as_follower::FetchedRecords;
+use broker::partition::AppendOutcomes;
+use broker::partition::append_as_follower::LeaderOffsets;
 use protocol::batch::Compression;
 use protocol::ids::TimestampMs;
 use protocol::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
+use ring::event::OneshotSender;
 
 use super::*;
+
+struct Appended(Cell<Option<OneshotSender<ErrorCode>>>);
+
+impl AppendOutcomes for Appended {
+    fn put(self: Rc<Self>, _bytes: usize, outcome: AppendOutcome) {
+        self.0.take().unwrap().send(outcome.error);
+    }
+}
 
 fn wrapper(offsets: std::ops::Range<i64>, value: &[u8]) -> Vec<u8> {
     let mut builder = LegacyRecordSetBuilder::new(LegacyMagic::V1, Compression::Gzip, None);
@@ -22,15 +32,18 @@ async fn pair_with(entries: [&[Vec<u8>]; 2], committed: i64) -> Pair {
     assignment.leader = None;
     for (node, entries) in [&pair.one, &pair.two].into_iter().zip(entries) {
         node.assign(&assignment).await;
-        let fetched = FetchedRecords {
-            records: entries.concat().into(),
+        let (result, appended) = ring::event::oneshot();
+        let (partition, epoch) = (node.partition(), LeaderEpoch(2));
+        let records = entries.concat().into();
+        let bytes = partition
+            .append_fetched(records, epoch, Rc::new(Appended(Cell::new(Some(result)))))
+            .unwrap();
+        assert_eq!(appended.await, (bytes > 0).then_some(ErrorCode::None));
+        let offsets = LeaderOffsets {
             high_watermark: Offset(committed),
             log_start: Offset::ZERO,
         };
-        let (result, appended) = ring::event::oneshot();
-        let partition = node.partition();
-        partition.append_fetched(fetched, LeaderEpoch(2), |done| result.send(done));
-        appended.await.unwrap().unwrap();
+        partition.on_fetched(offsets, epoch);
     }
     pair
 }

@@ -9,7 +9,7 @@
 
 use crate::disk::{DiskCallKind, MountedFileSystem};
 use crate::in_flight::IoOperationKey;
-use io_uring::{opcode, squeue};
+use io_uring::squeue;
 use std::collections::VecDeque;
 
 /// Maximum number of writes in a chain.
@@ -67,12 +67,11 @@ impl DiskOperationQueues {
         self.queues.iter().any(DiskOperationQueue::has_next)
     }
 
-    /// Passes the entries of the next chain to `push`: at least two, and up to `room`. The head gets
-    /// `head_data` as its `user_data`.
+    /// Passes the entries of the next chain to `push`: at least two, and up to `room`.
     pub(super) fn take_next(
         &mut self,
         room: usize,
-        head_data: u64,
+        head: &squeue::Entry,
         mut push: impl FnMut(squeue::Entry),
     ) {
         let Some(queue) = self.queues.iter_mut().find(|queue| queue.has_next()) else {
@@ -84,8 +83,7 @@ impl DiskOperationQueues {
         };
         // Hard links, since an operation that fails must not cancel those of other files.
         let linked = squeue::Flags::ASYNC | squeue::Flags::IO_HARDLINK;
-        let head = opcode::Nop::new().build();
-        push(head.flags(linked).user_data(head_data));
+        push(head.clone().flags(linked));
         for (at, (key, entry)) in queue.waiting.drain(..len).enumerate() {
             if at + 1 < len {
                 push(entry.flags(linked));
@@ -117,6 +115,7 @@ impl DiskOperationQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use io_uring::opcode;
 
     const HEAD: u64 = u64::MAX;
 
@@ -133,7 +132,8 @@ mod tests {
 
     fn next(chains: &mut DiskOperationQueues, room: usize) -> Vec<u64> {
         let mut chain = Vec::new();
-        chains.take_next(room, HEAD, |entry| chain.push(entry.get_user_data()));
+        let head = opcode::Nop::new().build().user_data(HEAD);
+        chains.take_next(room, &head, |entry| chain.push(entry.get_user_data()));
         chain
     }
 

@@ -2,9 +2,7 @@
 //! one partition do. Passing such a request to its owner costs about as much as its append.
 
 use bytes::Bytes;
-use node::TopicIdPartition;
 use protocol::api::ApiKey;
-use protocol::ids::PartitionIndex;
 use protocol::messages::header::RequestHeader;
 use protocol::messages::produce::in_frame::ProduceRequest;
 use protocol::wire::WireDecoder;
@@ -62,15 +60,14 @@ pub fn only_owner(frame: &Bytes, shard: &Shard) -> Option<ShardId> {
     let mut decoder = WireDecoder::new(frame);
     RequestHeader::decode(&mut decoder, spec.request_header_version(version)).ok()?;
     let request = ProduceRequest::decode(&mut decoder, version).ok()?;
-    let (image, mut only) = (shard.image(), None);
+    let mut only = None;
     for topic in request.topic_data.iter() {
-        let topic_id = match topic.topic_id.is_zero() {
-            true => image.topic(&topic.name)?.id,
-            false => topic.topic_id,
+        let route = match topic.topic_id.is_zero() {
+            true => shard.route_by_name(&topic.name)?,
+            false => shard.route_by_id(topic.topic_id)?,
         };
         for part in topic.partition_data.iter() {
-            let key = TopicIdPartition::new(topic_id, PartitionIndex(part.index));
-            let owner = shard.owner_if_placed(&key)?;
+            let (_, owner) = route.partition(shard, part.index).ok()?;
             if *only.get_or_insert(owner) != owner {
                 return None;
             }

@@ -1,7 +1,19 @@
 //! Tests the marks by which a follower's fetch session skips unchanged partitions.
 
 use super::*;
-use crate::partition::fetch_session_changes::{DirtyFlag, DirtyPartitions};
+use crate::partition::changes::{Changes, Reader};
+
+/// A session of the other replica, with the partition in slot 0.
+fn session_of_other(partition: &Partition) -> Rc<Changes> {
+    let changes = Changes::new(|| ());
+    changes.reader.set(Reader {
+        follower: Some(OTHER),
+        reads_to_end: true,
+        may_be_redirected: false,
+    });
+    partition.subscribe(&changes, 0);
+    changes
+}
 
 #[test]
 fn a_partition_is_marked_when_its_follower_has_to_know_something() {
@@ -11,14 +23,13 @@ fn a_partition_is_marked_when_its_follower_has_to_know_something() {
             LogConfig::default(),
             &metadata(3, ME, &[ME, OTHER]),
         );
-        let marks = DirtyPartitions::new(OTHER);
-        let mark = DirtyFlag::new(&marks, partition.key, 0, ring::timer::now());
-        partition.add_mark(&mark);
+        let changes = session_of_other(&partition);
         let take = || {
-            mark.on_read();
-            marks.take().count() == 1
+            let mut marked = Vec::new();
+            changes.take(&mut marked);
+            marked.iter().for_each(|slot| changes.on_read(*slot));
+            marked == [0]
         };
-        assert!(take(), "it is new");
         fetched_by_other(&partition, 0, 0);
         assert!(!take());
         append(&partition, Acks::Leader).error().await;
@@ -43,7 +54,7 @@ fn a_partition_is_marked_when_its_follower_has_to_know_something() {
         assert!(take(), "the follower may join");
         fetched_by_other(&partition, 0, 0);
         assert!(take(), "it still may");
-        partition.remove_mark(&mark);
+        partition.unsubscribe(&changes, 0);
         append(&partition, Acks::Leader).error().await;
         assert!(!take());
     });
@@ -57,12 +68,10 @@ fn a_follower_is_caught_up_until_its_last_fetch_although_that_did_not_read_the_p
             LogConfig::default(),
             &metadata(3, ME, &[ME, OTHER]),
         );
-        let marks = DirtyPartitions::new(OTHER);
-        let begin = ring::timer::now();
-        partition.add_mark(&DirtyFlag::new(&marks, partition.key, 0, begin));
+        let (changes, begin) = (session_of_other(&partition), ring::timer::now());
         fetched_by_other(&partition, 0, 0);
         let after = |seconds| begin + Duration::from_secs(seconds);
-        marks.on_fetch(after(100));
+        changes.last_fetch.set(Some(after(100)));
         append(&partition, Acks::Leader).error().await;
         let is_late = |seconds| {
             partition.on_replica_progress(|leader| {

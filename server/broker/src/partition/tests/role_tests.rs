@@ -134,7 +134,7 @@ fn a_restart_begins_with_the_high_watermark_of_the_checkpoint() {
                 high_watermark: checkpoint,
                 settings: &settings,
             };
-            let opened = Partition::open(opening, ME, &metadata);
+            let opened = Partition::open(opening, ME, &metadata, Rc::default());
             assert_eq!(opened.high_watermark(), expected, "{checkpoint:?}");
             log = opened.retire().await.unwrap().0;
         }

@@ -17,7 +17,7 @@ async fn restarted_follower(directory: &LogDirectory) -> Rc<Partition> {
         high_watermark: None,
         settings: &settings(LogConfig::default()),
     };
-    Partition::open(opening, ME, &metadata(4, OTHER, &[OTHER]))
+    Partition::open(opening, ME, &metadata(4, OTHER, &[OTHER]), Rc::default())
 }
 
 /// Truncates the log of a follower. Returns the number of its segments.

@@ -1,8 +1,8 @@
 //! What a fetch has read of one partition.
 
-use engine::{AbortedTransaction, LogSlice};
+use engine::AbortedTransaction;
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerId, Offset, Uuid};
+use protocol::ids::{BrokerId, Offset};
 use replication::EpochEnd;
 
 use crate::shard_requests::record_slice::RecordSlice;
@@ -13,8 +13,6 @@ use crate::shard_requests::remote_reads::StoreWait;
 pub struct LogReadResult {
     /// NONE, or the reason why nothing is returned.
     pub error: ErrorCode,
-    /// The partition's topic, for which its records are counted; zero with an error.
-    pub topic_id: Uuid,
     /// Offset bounds; -1 with an error other than OFFSET_MOVED_TO_TIERED_STORAGE.
     pub high_watermark: Offset,
     /// See [`crate::partition::Partition::last_stable_offset`].
@@ -29,9 +27,6 @@ pub struct LogReadResult {
     pub nearer_replica: Option<BrokerId>,
     /// With read_committed, the aborted transactions whose records the client has to skip.
     pub aborted: Option<Vec<AbortedTransaction>>,
-    /// The bytes that count for `min.bytes`: those up to the partition's limit, also if they exceed the limit
-    /// of the response. The maximum if there are later segments.
-    pub available_bytes: u64,
     /// Whether the records count for the limit of throttled partitions.
     pub is_throttled: bool,
     /// Whether the follower needs this high watermark because the leadership is about to end.
@@ -39,10 +34,6 @@ pub struct LogReadResult {
     /// Why records that are only in the store are not returned yet.
     pub store_wait: Option<StoreWait>,
     pub slice: Option<RecordSlice>,
-    /// The bytes that the slice had when it was read, if the log's cache has them.
-    pub copy: Option<Vec<u8>>,
-    /// The records in the format of an old client, instead of the slice.
-    pub converted: Option<Vec<u8>>,
 }
 
 impl LogReadResult {
@@ -50,7 +41,6 @@ impl LogReadResult {
     pub fn failed(error: ErrorCode) -> LogReadResult {
         LogReadResult {
             error,
-            topic_id: Uuid::ZERO,
             high_watermark: Offset(-1),
             last_stable_offset: Offset(-1),
             log_start_offset: Offset(-1),
@@ -58,22 +48,24 @@ impl LogReadResult {
             diverging: None,
             nearer_replica: None,
             aborted: None,
-            available_bytes: 0,
             is_throttled: false,
             is_hand_over: false,
             store_wait: None,
             slice: None,
-            copy: None,
-            converted: None,
         }
     }
 
-    /// Adds the records.
-    pub(super) fn with(self, slice: LogSlice) -> LogReadResult {
-        LogReadResult {
-            slice: (!slice.is_empty()).then_some(RecordSlice::Local(slice)),
-            ..self
-        }
+    pub fn set_records(&mut self, slice: RecordSlice) {
+        self.slice = (!slice.is_empty()).then_some(slice);
+    }
+
+    /// The bytes that count for `min.bytes`: those up to the partition's limit, also if they exceed the limit
+    /// of the response. The maximum if there are later segments.
+    pub fn available_bytes(&self, max_bytes: usize) -> u64 {
+        self.slice.as_ref().map_or(0, |slice| {
+            let available = slice.available_bytes(self.upper_bound);
+            available.map_or(u64::MAX, |it| u64::from(it).min(max_bytes as u64))
+        })
     }
 
     /// The size of the records.

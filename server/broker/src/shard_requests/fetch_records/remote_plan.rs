@@ -5,8 +5,9 @@ use std::rc::Rc;
 use engine::LogReadRange;
 use protocol::error::ErrorCode;
 
-use super::{FetchIsolation, LogReadResult, PartitionReadPlan, ShardFetchReader};
+use super::{ColdRead, FetchIsolation, LogReadResult, PartitionToFetch, ReadParams};
 use crate::partition::Partition;
+use crate::partition::fetch_watcher::FetchWatcher;
 use crate::shard::Shard;
 use crate::shard_requests::record_slice::RecordSlice;
 use crate::shard_requests::remote_reads::{RemoteRead, RemoteReads, StoreWait};
@@ -17,61 +18,65 @@ const DOWNLOAD_BYTES: usize = 1 << 20;
 /// A response holds its memory in the cache until the client has taken it. This number of full ones fit.
 const RESPONSES_IN_CACHE: usize = 16;
 
-/// The remote bytes that a read has, or waits for. Downloads for more than one response would be evicted before they are read.
-pub(super) fn bytes_of(read: &LogReadResult) -> usize {
-    match (&read.slice, read.store_wait) {
-        (Some(RecordSlice::Remote(bytes)), _) => bytes.len(),
-        (_, Some(StoreWait::Downloading | StoreWait::DownloadingAgain(_))) => DOWNLOAD_BYTES,
-        _ => 0,
-    }
+/// The reads from the store of one fetch on one shard.
+#[derive(Default)]
+pub struct RemoteBudget {
+    /// The bytes that they have, or wait for. Downloads for more than one response would be evicted before they are read.
+    bytes: usize,
+    /// It is woken when a download ends.
+    pub watcher: Option<Rc<FetchWatcher>>,
 }
 
-impl ShardFetchReader {
-    /// `result` has the offsets of the partition.
+impl ReadParams {
+    /// Continues a consumer's read that has ended with OFFSET_MOVED_TO_TIERED_STORAGE.
     #[cold]
-    pub(super) fn plan_remote_read(
+    pub fn read_remote(
         &self,
         shard: &Shard,
         partition: &Rc<Partition>,
-        range: LogReadRange,
-        mut result: LogReadResult,
-    ) -> Result<PartitionReadPlan, ErrorCode> {
-        let isolation = self.request.isolation;
+        requested: &PartitionToFetch,
+        budget: &mut RemoteBudget,
+        result: &mut LogReadResult,
+    ) -> Result<Option<Box<ColdRead>>, ErrorCode> {
         result.error = ErrorCode::None;
-        result.aborted = (isolation == FetchIsolation::ReadCommitted).then(Vec::new);
-        let cache_bytes = shard
-            .config
-            .tiering
-            .as_ref()
-            .map_or(0, |it| it.store.cache_bytes_max);
-        let share = cache_bytes / RESPONSES_IN_CACHE / shard.count();
+        let tiering = shard.config.tiering.as_ref();
+        let share =
+            tiering.map_or(0, |it| it.store.cache_bytes_max) / RESPONSES_IN_CACHE / shard.count();
         // Earlier partitions fill the response.
-        if self.remote_bytes >= self.request.max_bytes.min(share).max(1) {
-            return Ok(PartitionReadPlan::warm(result));
+        if budget.bytes >= self.max_bytes.min(share).max(1) {
+            return Ok(None);
         }
-        match RemoteReads::read(shard, partition, range, isolation, self.watch.as_ref())? {
+        let range = self.range(requested, result.upper_bound);
+        match RemoteReads::read(
+            shard,
+            partition,
+            range,
+            self.isolation,
+            budget.watcher.as_ref(),
+        )? {
             RemoteRead::Records(records) => {
-                result.slice = Some(RecordSlice::Remote(records.bytes));
-                result.aborted = result.aborted.and(Some(records.aborted));
-                Ok(PartitionReadPlan {
-                    result,
-                    records: None,
-                    aborted: records.aborted_locally,
-                })
+                budget.bytes += records.bytes.len().min(requested.max_bytes);
+                result.slice = Some(RecordSlice::Buffer(records.bytes));
+                result.aborted =
+                    (self.isolation == FetchIsolation::ReadCommitted).then_some(records.aborted);
+                let (records, aborted) = (None, records.aborted_locally);
+                Ok(aborted
+                    .is_some()
+                    .then(|| Box::new(ColdRead { records, aborted })))
             }
             RemoteRead::Local => {
                 partition.on_sent(range.upper_bound);
                 let log = partition.log()?;
                 let offset = log.local_start_offset();
-                self.request
-                    .plan_read(&log, LogReadRange { offset, ..range }, result)
+                self.find_records(&log, LogReadRange { offset, ..range }, result)
             }
             RemoteRead::Wait(wait) => {
-                if let StoreWait::Failed(error) = wait {
-                    result = LogReadResult::failed(error);
+                match wait {
+                    StoreWait::Failed(error) => *result = LogReadResult::failed(error),
+                    _ => budget.bytes += DOWNLOAD_BYTES.min(requested.max_bytes),
                 }
                 result.store_wait = Some(wait);
-                Ok(PartitionReadPlan::warm(result))
+                Ok(None)
             }
         }
     }

@@ -5,7 +5,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use broker::shard::{METADATA_SHARD, Shard};
-use broker::shard_requests::isr_changes::ProposedIsrChanges;
 use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use replication::{CommittedIsr, IsrProposal};
@@ -17,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Passes changes on for as long as the shard runs.
 pub async fn report_forever(shard: Rc<Shard>) {
-    let changes = shard.service::<ProposedIsrChanges>();
+    let changes = &shard.isr_changes;
     loop {
         let unsent = changes.take_unsent();
         if unsent.is_empty() {
@@ -43,7 +42,7 @@ pub async fn check_lag_forever(shard: Rc<Shard>) {
             partition.on_replica_progress(|leader| {
                 leader.on_lag_check(now, lag_max);
             });
-            shard.service::<ProposedIsrChanges>().collect(&partition);
+            shard.isr_changes.collect(&partition);
         }
     }
 }
@@ -55,7 +54,7 @@ pub fn on_response(
     change: IsrProposal,
     result: Result<CommittedIsr, ErrorCode>,
 ) {
-    let changes = shard.service::<ProposedIsrChanges>();
+    let changes = &shard.isr_changes;
     changes.on_response(&key, &change);
     let Some(partition) = shard.partition(&key) else {
         return;
@@ -94,7 +93,7 @@ pub fn on_response(
         let shard = shard.clone();
         ring::spawn(async move {
             ring::timer::sleep(PAUSE).await;
-            shard.service::<ProposedIsrChanges>().collect(&partition);
+            shard.isr_changes.collect(&partition);
         });
     }
 }

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use broker::fetch::response::{piece_of, records_of};
+use broker::fetch::response::Slices;
 use broker::request::RequestOutcome;
-use broker::shard_requests::record_slice::RecordSlice;
 use coordinator::share::state::Refusal;
 use node::TopicIdPartition;
 use node::metrics::topics::{TopicCounterKind, TopicCounters};
@@ -21,7 +20,7 @@ pub struct Response<'a> {
     call: &'a Call<'a>,
     lock_ms: i32,
     topics: BTreeMap<Uuid, BTreeMap<PartitionIndex, PartitionData<'static>>>,
-    slices: Vec<Option<RecordSlice>>,
+    slices: Slices,
     leaders: Leaders,
 }
 
@@ -31,7 +30,7 @@ impl<'a> Response<'a> {
             call,
             lock_ms,
             topics: BTreeMap::new(),
-            slices: Vec::new(),
+            slices: Slices::default(),
             leaders: Leaders::default(),
         }
     }
@@ -41,7 +40,7 @@ impl<'a> Response<'a> {
         let topic = self.topics.entry(key.topic_id).or_default();
         topic.entry(key.partition).or_insert_with(|| PartitionData {
             partition_index: key.partition.0,
-            records: Some(records_of(None, None, &mut self.slices)),
+            records: Some(self.slices.add(None)),
             ..Default::default()
         })
     }
@@ -63,7 +62,7 @@ impl<'a> Response<'a> {
                     .request
                     .quotas
                     .count_acquired(delivery.slice.len(), ring::timer::now());
-                let records = records_of(delivery.copy, Some(delivery.slice), &mut self.slices);
+                let records = self.slices.add(Some(delivery.slice));
                 let data = self.partition(key);
                 data.records = Some(records);
                 data.acquired_records
@@ -101,7 +100,7 @@ impl<'a> Response<'a> {
             node_endpoints: endpoints.collect(),
             ..Default::default()
         };
-        let piece = |token| piece_of(&mut self.slices, token);
+        let piece = |token, pieces: &mut _| self.slices.send(token, pieces);
         self.call
             .request
             .respond_with_slices(&response, ShareFetchResponse::encode, piece)

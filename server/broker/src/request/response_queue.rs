@@ -37,6 +37,12 @@ pub struct ResponseSlot {
     filled: bool,
 }
 
+/// Where the outcome of a request that is being served goes.
+pub struct PendingResponse {
+    pub slot: ResponseSlot,
+    pub times: RunningRequestTimes,
+}
+
 impl ResponseQueue {
     /// Reserves the slot for the next response.
     pub fn reserve(self: &Rc<Self>) -> ResponseSlot {
@@ -74,25 +80,16 @@ impl ResponseQueue {
         }
     }
 
-    /// Waits for outcomes that can be sent, and returns them in order.
-    pub async fn ready(&self) -> Vec<QueuedResponse> {
-        loop {
-            let ready = self.take_ready();
-            if !ready.is_empty() {
-                self.drained.notify();
-                return ready;
-            }
+    /// Waits for outcomes that can be sent, and adds them to `ready` in order.
+    pub async fn ready(&self, ready: &mut Vec<QueuedResponse>) {
+        while !matches!(self.slots.borrow().front(), Some(Some(_))) {
             self.changed.wait().await;
         }
-    }
-
-    fn take_ready(&self) -> Vec<QueuedResponse> {
-        let mut slots = self.slots.borrow_mut();
-        let count = slots.iter().take_while(|slot| slot.is_some()).count();
-        let mut ready = Vec::with_capacity(count);
-        ready.extend((0..count).filter_map(|_| slots.pop_front().flatten()));
-        self.front.set(self.front.get() + count as u64);
-        ready
+        while let Some(response) = self.slots.borrow_mut().pop_front_if(|it| it.is_some()) {
+            ready.extend(response);
+            self.front.update(|number| number + 1);
+        }
+        self.drained.notify();
     }
 
     fn fill(&self, number: u64, response: QueuedResponse) {
@@ -106,16 +103,23 @@ impl ResponseQueue {
     }
 }
 
-impl ResponseSlot {
-    /// Queues the outcome of a handler, whose request is counted once it is sent.
-    pub fn complete(mut self, outcome: RequestOutcome, times: RunningRequestTimes) {
+impl PendingResponse {
+    /// Queues the outcome. The request is counted once that is sent.
+    pub fn complete(self, outcome: RequestOutcome) {
+        let PendingResponse { mut slot, times } = self;
         let times = match &outcome {
             Ok(response) => times.complete(&response.metrics),
             Err(_) => times.complete(&HandlerMetricLabelAndRemoteTime::default()),
         };
-        self.put(outcome, Some(times));
+        slot.put(outcome, Some(times));
     }
 
+    pub fn is_in(&self, queue: &Rc<ResponseQueue>) -> bool {
+        Rc::ptr_eq(&self.slot.queue, queue)
+    }
+}
+
+impl ResponseSlot {
     /// Queues the outcome of a frame that no handler got.
     pub fn fill(mut self, outcome: RequestOutcome) {
         self.put(outcome, None);
@@ -150,7 +154,9 @@ mod tests {
         )]))
     }
 
-    fn texts(outcomes: &[QueuedResponse]) -> Vec<String> {
+    async fn texts(queue: &ResponseQueue) -> Vec<String> {
+        let mut outcomes = Vec::new();
+        queue.ready(&mut outcomes).await;
         let text = |queued: &QueuedResponse| match &queued.outcome {
             Ok(response) => match response.pieces.first() {
                 Some(BytesOrFileSliceToSend::Bytes(bytes)) => {
@@ -172,13 +178,12 @@ mod tests {
             let (first, second, third) = (queue.reserve(), queue.reserve(), queue.reserve());
             third.fill(respond("3"));
             first.fill(respond("1"));
-            assert_eq!(texts(&queue.ready().await), ["1"]);
+            assert_eq!(texts(&queue).await, ["1"]);
             second.fill(Ok(EncodedResponse::new(Vec::new())));
-            assert_eq!(texts(&queue.ready().await), ["none", "3"]);
+            assert_eq!(texts(&queue).await, ["none", "3"]);
             assert!(queue.is_empty());
             drop(queue.reserve());
-            let closed = queue.ready().await;
-            assert_eq!(texts(&closed), ["its request was dropped unanswered"]);
+            assert_eq!(texts(&queue).await, ["its request was dropped unanswered"]);
         });
     }
 }

@@ -9,7 +9,6 @@ use replication::IsrProposal;
 use ring::event::LocalNotify;
 
 use crate::partition::Partition;
-use crate::shard::services::PerShardService;
 
 /// The proposals without a response. Owned by the shard of the partitions.
 #[derive(Default)]
@@ -20,8 +19,6 @@ pub struct ProposedIsrChanges {
     /// Notified when there is something to send.
     pub added: LocalNotify,
 }
-
-impl PerShardService for ProposedIsrChanges {}
 
 impl ProposedIsrChanges {
     /// Takes the change that a partition's leader proposes, if there is a new one.

@@ -9,8 +9,6 @@ use std::rc::Rc;
 
 use controller::acls::{AclIndex, AclOperation, AclSubject, ResourceType};
 
-use crate::shard::services::PerShardService;
-
 /// The number of remembered checks. One replaces another with the same hash.
 const SLOTS: usize = 256;
 /// The limit of a remembered check's principal and resource name together.
@@ -18,19 +16,17 @@ const NAMES_BYTES_MAX: usize = 512;
 
 /// The ACLs that a shard has used last.
 #[derive(Default)]
-pub struct ShardAclCache(RefCell<Option<Rc<AclSnapshotWithDecisionCache>>>);
-
-impl PerShardService for ShardAclCache {}
+pub struct AclCache(RefCell<Option<Rc<AclSnapshotWithDecisionCache>>>);
 
 /// One version of the ACLs, and checks that it allows.
-pub(super) struct AclSnapshotWithDecisionCache {
+pub(crate) struct AclSnapshotWithDecisionCache {
     pub index: AclIndex,
     allowed: RefCell<Vec<AllowedAclCheckCacheEntry>>,
 }
 
 /// All that a decision depends on, besides the ACLs and the result without ACLs, which only a restart changes.
 #[derive(Clone, Copy)]
-pub(super) struct AclDecisionCacheKey<'a> {
+pub(crate) struct AclDecisionCacheKey<'a> {
     pub subject: AclSubject<'a>,
     pub operation: AclOperation,
     pub resource_type: ResourceType,
@@ -45,9 +41,9 @@ struct AllowedAclCheckCacheEntry {
     name: String,
 }
 
-impl ShardAclCache {
+impl AclCache {
     /// Returns `index`, with the remembered checks if it has not changed since the last call.
-    pub(super) fn of(&self, index: &AclIndex) -> Rc<AclSnapshotWithDecisionCache> {
+    pub(crate) fn of(&self, index: &AclIndex) -> Rc<AclSnapshotWithDecisionCache> {
         let mut last = self.0.borrow_mut();
         last.take_if(|last| !last.index.is_same(index));
         let new = || {
@@ -59,7 +55,7 @@ impl ShardAclCache {
 }
 
 impl AclSnapshotWithDecisionCache {
-    pub(super) fn has_allowed(&self, check: AclDecisionCacheKey<'_>) -> bool {
+    pub(crate) fn has_allowed(&self, check: AclDecisionCacheKey<'_>) -> bool {
         self.allowed.borrow().get(check.slot()).is_some_and(|it| {
             it.action == Some(check.action())
                 && it.principal == check.subject.principal
@@ -67,7 +63,7 @@ impl AclSnapshotWithDecisionCache {
         })
     }
 
-    pub(super) fn remember_allowed(&self, check: AclDecisionCacheKey<'_>) {
+    pub(crate) fn remember_allowed(&self, check: AclDecisionCacheKey<'_>) {
         if check.subject.principal.len() + check.name.len() > NAMES_BYTES_MAX {
             return;
         }
@@ -113,7 +109,7 @@ mod tests {
 
     #[test]
     fn only_an_equal_check_with_the_same_acls_is_remembered() {
-        let (shard, index) = (ShardAclCache::default(), AclIndex::default());
+        let (shard, index) = (AclCache::default(), AclIndex::default());
         let allowed = check("User:Aa", 1, "Aa");
         assert!(!shard.of(&index).has_allowed(allowed));
         shard.of(&index).remember_allowed(allowed);

@@ -1,0 +1,380 @@
+//! A session's part on a shard that owns some of its partitions. It keeps the client's fetch offsets, and reads only the
+//! partitions that are named or have changed (`partition/changes`).
+//!
+//! Invariant: a partition stays marked while it has records or an error for the client, so each read returns all of these.
+
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use node::metrics::topics::SessionFetchCounter;
+use protocol::error::ErrorCode;
+
+use super::wait::Due;
+use super::{FetchId, Fetches, Row};
+use crate::partition::Partition;
+use crate::partition::changes::{Changes, Needed, Reader};
+use crate::partition::fetch_watcher::FetchWatcher;
+use crate::shard::Shard;
+use crate::shard_requests::fetch_records::{
+    ColdRead, FetchIsolation, LogReadResult, PartitionToFetch, ReadAttempt, ReadParams,
+    RemoteBudget,
+};
+use crate::shard_requests::readable_replicas::ReadableReplicas;
+
+/// A write to the page cache takes much less, unless its disk stalls.
+const WRITE_WAIT_MAX: Duration = Duration::from_millis(1);
+
+/// A slot of the part, and what it has from now on.
+pub type Change = (u32, Option<Wanted>);
+
+#[derive(Clone, Copy)]
+pub struct Wanted {
+    /// Its key in the session.
+    pub entry: u32,
+    pub place: u64,
+    pub partition: PartitionToFetch,
+}
+
+/// One read of a part. It goes to the part's shard, and returns with the results.
+pub struct ShardRead {
+    pub fetch: FetchId,
+    /// The index of the part in its session.
+    pub part: usize,
+    pub params: ReadParams,
+    pub attempt: ReadAttempt,
+    pub changes: Vec<Change>,
+    /// With this number of available bytes the fetch waits only for appends.
+    pub min_bytes: u64,
+    /// If the fetch may wait: this part's share of what it needs.
+    pub wake_after: Option<Needed>,
+    /// Each with its entry and that entry's byte limit.
+    pub results: Vec<(u32, usize, LogReadResult)>,
+    /// The number of appends since the last read, see [`replication::fetch_linger`].
+    pub appends: u32,
+}
+
+pub struct SessionPart {
+    /// The last that has read.
+    fetch: FetchId,
+    params: ReadParams,
+    slots: Vec<Slot>,
+    count: usize,
+    changes: Rc<Changes>,
+    marked: Vec<u32>,
+    counter: SessionFetchCounter,
+    remote: RemoteBudget,
+    /// A read that waits for a write, and until when.
+    parked: Option<(Box<ShardRead>, Instant)>,
+}
+
+#[derive(Default)]
+struct Slot {
+    wanted: Option<Wanted>,
+    /// It is looked up again after an error.
+    partition: Option<Rc<Partition>>,
+}
+
+/// The reads that need files, with the indexes of their results.
+type ColdReads = Vec<(usize, Box<ColdRead>)>;
+
+impl Fetches {
+    pub(super) fn read_for(self: &Rc<Self>, shard: &Rc<Shard>, read: Box<ShardRead>) {
+        if let Some(read) = self.park_during_write(read) {
+            self.read(shard, read);
+        }
+    }
+
+    /// A consumer's fetch that another shard has woken waits for the rest of the produce request that woke it. The
+    /// shards end their writes at slightly different times, and the client would send a fetch for each.
+    fn park_during_write(&self, read: Box<ShardRead>) -> Option<Box<ShardRead>> {
+        let (mut parts, session) = (self.parts.borrow_mut(), read.fetch.session);
+        let is_due = |part: &&mut SessionPart| {
+            let changes = &part.changes;
+            changes.needed.get().is_some()
+                && changes.expects_commit.take()
+                && !changes.reader.get().reads_to_end
+        };
+        match parts
+            .get_mut(&session)
+            .filter(|_| read.attempt == ReadAttempt::Repeated)
+            .filter(is_due)
+        {
+            None => Some(read),
+            Some(part) => {
+                let until = ring::timer::now() + WRITE_WAIT_MAX;
+                part.changes.needed.set(Some(Needed {
+                    bytes: 1,
+                    appends: 0,
+                }));
+                part.parked = Some((read, until));
+                self.set_deadline(until, Due::Parked(session));
+                None
+            }
+        }
+    }
+
+    /// A part has got what its fetch lacks, or its parked read is due.
+    pub(super) fn on_part_woken(self: &Rc<Self>, shard: &Rc<Shard>, session: u64) {
+        let part =
+            (self.parts.borrow_mut().get_mut(&session)).map(|it| (it.fetch, it.parked.take()));
+        match part {
+            None => {}
+            Some((_, Some((read, until)))) => {
+                self.deadlines
+                    .borrow_mut()
+                    .remove(&(until, Due::Parked(session)));
+                self.read(shard, read);
+            }
+            Some((fetch, None)) if fetch.shard == self.id => self.wake(shard, fetch),
+            Some((fetch, None)) => self.lists.add(fetch.shard, Row::Wake(fetch)),
+        }
+    }
+
+    /// Only a read that needs files gets a task.
+    fn read(self: &Rc<Self>, shard: &Rc<Shard>, mut read: Box<ShardRead>) {
+        let mut parts = self.parts.borrow_mut();
+        let part = (parts.entry(read.fetch.session)).or_insert_with(|| self.new_part(&read));
+        part.update(shard, &mut read);
+        let cold = part.read_marked(shard, &mut read);
+        if cold.is_empty() {
+            read.count_found(&part.changes);
+            drop(parts);
+            return self.deliver(shard, read);
+        }
+        let (this, shard, changes) = (self.clone(), shard.clone(), part.changes.clone());
+        ring::spawn(async move {
+            for (at, cold) in cold {
+                cold.run(&mut read.results[at].2).await;
+            }
+            read.count_found(&changes);
+            this.deliver(&shard, read);
+        });
+    }
+
+    fn deliver(self: &Rc<Self>, shard: &Rc<Shard>, read: Box<ShardRead>) {
+        match read.fetch.shard {
+            own if own == self.id => self.on_read(shard, read),
+            other => self.lists.add(other, Row::Done(read)),
+        }
+    }
+
+    fn new_part(&self, read: &ShardRead) -> SessionPart {
+        let (woken, session) = (self.woken.clone(), read.fetch.session);
+        let changes = Changes::new(move || {
+            woken.parts.borrow_mut().push(session);
+            woken.added.notify();
+        });
+        changes.reader.set(reader_of(&read.params));
+        SessionPart {
+            fetch: read.fetch,
+            params: read.params.clone(),
+            slots: Vec::new(),
+            count: 0,
+            changes,
+            marked: Vec::new(),
+            counter: SessionFetchCounter::default(),
+            remote: RemoteBudget::default(),
+            parked: None,
+        }
+    }
+
+    pub(super) fn end_part(&self, session: u64) {
+        self.parts.borrow_mut().remove(&session);
+    }
+}
+
+impl SessionPart {
+    /// Applies the changes of a request. Each partition that it names is read.
+    fn update(&mut self, shard: &Shard, read: &mut ShardRead) {
+        self.fetch = read.fetch;
+        // Another limit changes nothing for a partition without records.
+        self.params.max_bytes = read.params.max_bytes;
+        if self.params != read.params {
+            self.params = read.params.clone();
+            self.changes.reader.set(reader_of(&self.params));
+            (0..self.slots.len()).for_each(|slot| self.changes.mark(slot as u32));
+        }
+        for (slot, wanted) in read.changes.drain(..) {
+            if self.slots.len() <= slot as usize {
+                self.slots.resize_with(slot as usize + 1, Slot::default);
+            }
+            let former = std::mem::replace(&mut self.slots[slot as usize].wanted, wanted);
+            self.count = self.count + usize::from(wanted.is_some()) - usize::from(former.is_some());
+            match wanted {
+                Some(_) => self.changes.mark(slot),
+                None => self.detach(slot),
+            }
+        }
+        self.changes.take(&mut self.marked);
+        for at in 0..self.marked.len() {
+            self.attach(shard, self.marked[at]);
+        }
+        if read.attempt == ReadAttempt::First {
+            self.counter.on_fetch(self.count);
+        }
+        // Set before the read, so that bytes which arrive during a read from disk are counted.
+        read.appends = self.changes.appends.take();
+        self.changes.needed.set(read.wake_after);
+        std::mem::take(&mut self.remote)
+            .watcher
+            .inspect(|it| it.cancel());
+    }
+
+    fn read_marked(&mut self, shard: &Shard, read: &mut ShardRead) -> ColdReads {
+        let (mut marked, mut cold_reads) = (std::mem::take(&mut self.marked), ColdReads::new());
+        if shard.node.remote.is_some() {
+            marked
+                .sort_unstable_by_key(|slot| self.slots[*slot as usize].wanted.map(|it| it.place));
+        }
+        for slot in marked.drain(..) {
+            let Some(wanted) = self.slots[slot as usize].wanted else {
+                self.changes.on_read(slot);
+                continue;
+            };
+            let (at, requested) = (read.results.len(), &wanted.partition);
+            read.results.push((
+                wanted.entry,
+                requested.max_bytes,
+                LogReadResult::failed(ErrorCode::None),
+            ));
+            let result = &mut read.results[at].2;
+            let partition = self.slots[slot as usize].partition.clone();
+            let partition = partition.map_or_else(|| shard.hosted(&requested.key), Ok);
+            let read_one =
+                |it: &Rc<Partition>| self.read_one(shard, it, requested, read.attempt, result);
+            match partition
+                .as_ref()
+                .map_err(|error| *error)
+                .and_then(read_one)
+            {
+                Ok(cold) => cold_reads.extend(cold.map(|it| (at, it))),
+                Err(error) => {
+                    *result = LogReadResult::failed(error);
+                    self.detach(slot);
+                }
+            }
+            // The result has what the read itself has changed.
+            self.changes.on_read(slot);
+            let is_done = requested.fetch_offset == result.upper_bound && !result.is_urgent();
+            if !is_done || !partition.is_ok_and(|it| self.is_in_sync(&it)) {
+                self.changes.mark(slot);
+            }
+        }
+        self.marked = marked;
+        if read.attempt == ReadAttempt::First {
+            self.changes.last_fetch.set(Some(ring::timer::now()));
+        }
+        cold_reads
+    }
+
+    fn read_one(
+        &mut self,
+        shard: &Shard,
+        partition: &Rc<Partition>,
+        requested: &PartitionToFetch,
+        attempt: ReadAttempt,
+        result: &mut LogReadResult,
+    ) -> Result<Option<Box<ColdRead>>, ErrorCode> {
+        let cold = self
+            .params
+            .read(shard, partition, requested, attempt, result);
+        let cold = cold.inspect_err(|error| partition.counters.on_read_failed(*error))?;
+        if result.error != ErrorCode::OffsetMovedToTieredStorage || self.params.follower.is_some() {
+            return Ok(cold);
+        }
+        if self.remote.watcher.is_none() && self.changes.needed.get().is_some() {
+            let changes = self.changes.clone();
+            self.remote.watcher = Some(FetchWatcher::new(1, move || changes.wake()));
+        }
+        self.params
+            .read_remote(shard, partition, requested, &mut self.remote, result)
+    }
+
+    /// Each fetch of a follower that is not in sync may let it join.
+    fn is_in_sync(&self, partition: &Partition) -> bool {
+        let has = |follower| {
+            partition
+                .leader()
+                .is_ok_and(|it| it.isr().contains(&follower))
+        };
+        self.params.follower.is_none_or(|it| has(it.broker))
+    }
+
+    fn attach(&mut self, shard: &Shard, slot: u32) {
+        if let Slot {
+            wanted: Some(wanted),
+            partition: place @ None,
+        } = &mut self.slots[slot as usize]
+            && let Some(partition) = shard.partition(&wanted.partition.key)
+        {
+            partition.subscribe(&self.changes, slot);
+            self.counter.add_partition(&partition.counters);
+            *place = Some(partition);
+        }
+    }
+
+    fn detach(&mut self, slot: u32) {
+        if let Some(partition) = self.slots[slot as usize].partition.take() {
+            partition.unsubscribe(&self.changes, slot);
+            self.counter.remove_partition(&partition.counters);
+        }
+    }
+}
+
+impl Drop for SessionPart {
+    fn drop(&mut self) {
+        (0..self.slots.len()).for_each(|slot| self.detach(slot as u32));
+        self.remote.watcher.iter().for_each(|it| it.cancel());
+    }
+}
+
+impl ShardRead {
+    pub fn new(fetch: FetchId, part: usize, params: &ReadParams) -> Box<ShardRead> {
+        Box::new(ShardRead {
+            fetch,
+            part,
+            params: params.clone(),
+            attempt: ReadAttempt::First,
+            changes: Vec::new(),
+            min_bytes: 0,
+            wake_after: None,
+            results: Vec::new(),
+            appends: 0,
+        })
+    }
+
+    /// Subtracts what the read has found from what its fetch is woken after.
+    fn count_found(&self, changes: &Changes) {
+        let available = self
+            .results
+            .iter()
+            .map(|(_, max_bytes, it)| it.available_bytes(*max_bytes));
+        let found = available.fold(0, u64::saturating_add);
+        let is_urgent = self.results.iter().any(|(.., it)| it.is_urgent());
+        let needed = changes.needed.get().map(|needed| Needed {
+            bytes: needed.bytes.saturating_sub(found).max(1),
+            // A follower without records lingers only after the next append, so that no timer wakes an idle one.
+            appends: if found > 0 {
+                needed.appends.saturating_sub(self.appends)
+            } else {
+                0
+            },
+        });
+        let awaits_store = self.results.iter().any(|(.., it)| it.store_wait.is_some());
+        let has_enough = |it: &Needed| found >= self.min_bytes && it.appends == 0 && !awaits_store;
+        changes
+            .needed
+            .set(needed.filter(|it| !is_urgent && !has_enough(it)));
+    }
+}
+
+fn reader_of(params: &ReadParams) -> Reader {
+    Reader {
+        follower: params.follower.map(|it| it.broker),
+        reads_to_end: matches!(
+            params.isolation,
+            FetchIsolation::LogEnd | FetchIsolation::OwnLogEnd
+        ),
+        may_be_redirected: matches!(params.replicas, ReadableReplicas::Near(_)),
+    }
+}

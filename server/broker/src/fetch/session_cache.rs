@@ -1,0 +1,400 @@
+//! The fetch sessions of one shard's connections, with their ids, epochs and limits (KIP-227).
+//!
+//! A client that reconnects to another shard finds its session unknown and creates a new one, as after an eviction.
+//! Followers have room of their own, so consumers cannot evict their sessions.
+//!
+//! Invariants: the epoch of a session counts its fetches, and a fetch with another epoch is rejected. A running fetch has
+//! its session to itself.
+
+use std::collections::HashMap;
+use std::ops::{Deref, DerefMut};
+use std::rc::{Rc, Weak};
+use std::time::{Duration, Instant};
+
+use node::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
+use protocol::error::ErrorCode;
+use protocol::messages::fetch::in_frame::FetchRequest;
+use security::principal::KafkaPrincipal;
+
+use super::Fetches;
+use super::params::{INITIAL_EPOCH, SessionClaim};
+use super::session::Session;
+use crate::request::ApiRequest;
+use crate::shard::Shard;
+
+/// A session that was used within this time is only evicted for a larger one.
+const EVICTION_AFTER: Duration = Duration::from_secs(120);
+/// The limit of partitions in all sessions of consumers, and in those of followers, at about 250 bytes each. Beyond it
+/// no sessions are created, and a session that grows is deleted, so that its client creates a new one.
+const PARTITIONS_MAX: usize = 256 * 1024;
+
+pub struct SessionCache {
+    by_id: HashMap<i32, Cached>,
+    /// That of consumers, and that of followers.
+    rooms: [Room; 2],
+    /// The number of sessions that have existed, also for single fetches.
+    count: u64,
+    /// The ids of this shard, and the last that was used.
+    ids: (std::ops::Range<i32>, i32),
+}
+
+#[derive(Default)]
+struct Room {
+    slots_max: usize,
+    sessions: usize,
+    partitions: usize,
+}
+
+struct Cached {
+    /// With the epoch of its next fetch.
+    claim: SessionClaim,
+    /// The only principal that may use it, since its id can be guessed and its responses name its topics. `None`
+    /// without an authorizer.
+    owner: Option<KafkaPrincipal>,
+    last_used: Instant,
+    size: usize,
+    /// `None` during a fetch.
+    session: Option<Box<Session>>,
+    _counted: ShardGaugeGuard,
+}
+
+/// The session of a running fetch. It ends on drop, since its client would not know what it has got.
+pub struct OpenSession {
+    /// With id 0 unless the cache has it.
+    pub claim: SessionClaim,
+    owner: Option<KafkaPrincipal>,
+    session: Option<Box<Session>>,
+    fetches: Weak<Fetches>,
+}
+
+impl Fetches {
+    /// Takes the session that a request continues, or begins a new one.
+    pub(super) fn open(
+        self: &Rc<Self>,
+        shard: &Shard,
+        request: &ApiRequest,
+        body: &FetchRequest<'_>,
+    ) -> Result<OpenSession, ErrorCode> {
+        let (mut claim, mut cache) = (SessionClaim::of(request, body), self.cache.borrow_mut());
+        let owner = shard
+            .config
+            .authorizer
+            .as_ref()
+            .map(|_| request.principal.clone());
+        let session = if claim.is_incremental() {
+            cache.resume(claim, &owner, ring::timer::now())?
+        } else {
+            cache.close(std::mem::take(&mut claim.id), &owner);
+            cache.count += 1;
+            let number = cache.count * shard.count() as u64 + shard.id.0 as u64;
+            Session::new(Rc::downgrade(self), number, shard.routes_version())
+        };
+        Ok(OpenSession {
+            claim,
+            owner,
+            session: Some(session),
+            fetches: Rc::downgrade(self),
+        })
+    }
+}
+
+impl OpenSession {
+    /// Ends a session that has grown beyond the limit.
+    pub fn check_size(self) -> Result<OpenSession, ErrorCode> {
+        let fits = self.with_cache(|cache| cache.resize(self.claim.id, self.size));
+        fits.then_some(self)
+            .ok_or(ErrorCode::FetchSessionIdNotFound)
+    }
+
+    /// The id for the response, which is 0 if the session ends with it.
+    pub fn admit(&mut self) -> Result<i32, ErrorCode> {
+        let claim = self.claim;
+        // A follower that knows of a topic before its leader then names it again, and can still be moved to its shard.
+        let is_useless =
+            claim.is_follower && self.reads.iter().all(|it| it.1.error != ErrorCode::None);
+        self.claim.id = self.with_cache(|cache| match claim.epoch {
+            _ if self.entries.is_empty() => {
+                cache.remove(claim.id);
+                Ok(0)
+            }
+            INITIAL_EPOCH if !is_useless => {
+                Ok(cache.add(claim, self.owner.clone(), self.size, ring::timer::now()))
+            }
+            _ if claim.id == 0 || cache.by_id.contains_key(&claim.id) => Ok(claim.id),
+            _ => Err(ErrorCode::FetchSessionIdNotFound),
+        })?;
+        Ok(self.claim.id)
+    }
+
+    /// The client gets the response, so its next fetch may continue the session.
+    pub fn keep(mut self) {
+        let (id, session) = (std::mem::take(&mut self.claim.id), self.session.take());
+        self.with_cache(|cache| {
+            if let Some(cached) = cache.by_id.get_mut(&id) {
+                (cached.session, cached.last_used) = (session, ring::timer::now());
+            }
+        });
+    }
+
+    fn with_cache<T>(&self, call: impl FnOnce(&mut SessionCache) -> T) -> T {
+        let fetches = self.fetches.upgrade().expect("a fetch runs on its shard");
+        call(&mut fetches.cache.borrow_mut())
+    }
+}
+
+impl Deref for OpenSession {
+    type Target = Session;
+
+    fn deref(&self) -> &Session {
+        self.session.as_ref().expect("it is taken only at the end")
+    }
+}
+
+impl DerefMut for OpenSession {
+    fn deref_mut(&mut self) -> &mut Session {
+        self.session.as_mut().expect("it is taken only at the end")
+    }
+}
+
+impl Drop for OpenSession {
+    fn drop(&mut self) {
+        if self.claim.id != 0
+            && let Some(fetches) = self.fetches.upgrade()
+        {
+            fetches.cache.borrow_mut().remove(self.claim.id);
+        }
+    }
+}
+
+impl SessionCache {
+    pub fn of(shard: &Shard) -> SessionCache {
+        let slots = shard.config.max_incremental_fetch_session_cache_slots;
+        let count = i32::MAX / shard.count() as i32 - 1;
+        let first = shard.id.0 as i32 * count + 1;
+        // Each shard of a follower has a session, so those on a shard do not get fewer with more shards.
+        SessionCache::new([slots.div_ceil(shard.count()), slots], first..first + count)
+    }
+
+    fn new(slots_max: [usize; 2], ids: std::ops::Range<i32>) -> SessionCache {
+        SessionCache {
+            by_id: HashMap::new(),
+            rooms: slots_max.map(|slots_max| Room {
+                slots_max,
+                ..Room::default()
+            }),
+            count: 0,
+            ids: (ids.clone(), ids.end - 1),
+        }
+    }
+
+    fn resume(
+        &mut self,
+        claim: SessionClaim,
+        owner: &Option<KafkaPrincipal>,
+        now: Instant,
+    ) -> Result<Box<Session>, ErrorCode> {
+        let is_own =
+            |it: &&mut Cached| it.owner == *owner && it.claim.is_follower == claim.is_follower;
+        let cached = self.by_id.get_mut(&claim.id).filter(is_own);
+        let cached = cached.ok_or(ErrorCode::FetchSessionIdNotFound)?;
+        if cached.claim.epoch != claim.epoch {
+            return Err(ErrorCode::InvalidFetchSessionEpoch);
+        }
+        if cached.claim.has_topic_ids != claim.has_topic_ids {
+            return Err(ErrorCode::FetchSessionTopicIdError);
+        }
+        // Its client cannot know yet what the running fetch returns.
+        let session = cached
+            .session
+            .take()
+            .ok_or(ErrorCode::InvalidFetchSessionEpoch)?;
+        cached.claim.epoch = claim.epoch.checked_add(1).unwrap_or(1);
+        cached.last_used = now;
+        Ok(session)
+    }
+
+    fn close(&mut self, id: i32, owner: &Option<KafkaPrincipal>) {
+        if id != 0 && self.by_id.get(&id).is_some_and(|it| it.owner == *owner) {
+            self.remove(id);
+        }
+    }
+
+    /// Returns the id of the new session, or 0 if there is no room.
+    fn add(
+        &mut self,
+        claim: SessionClaim,
+        owner: Option<KafkaPrincipal>,
+        size: usize,
+        now: Instant,
+    ) -> i32 {
+        if !self.make_room(claim.is_follower, size, now) {
+            return 0;
+        }
+        let (range, id) = &mut self.ids;
+        loop {
+            *id = if *id + 1 == range.end {
+                range.start
+            } else {
+                *id + 1
+            };
+            if !self.by_id.contains_key(id) {
+                break;
+            }
+        }
+        let cached = Cached {
+            claim: SessionClaim { epoch: 1, ..claim },
+            owner,
+            last_used: now,
+            size,
+            session: None,
+            _counted: ShardGaugeGuard::new(ShardGaugeKind::FetchSessions),
+        };
+        let room = &mut self.rooms[usize::from(claim.is_follower)];
+        (room.sessions, room.partitions) = (room.sessions + 1, room.partitions + size);
+        self.by_id.insert(*id, cached);
+        *id
+    }
+
+    /// Sessions whose clients are gone are removed, since each append marks them. If the room is still full, a
+    /// consumer's session evicts a smaller one.
+    fn make_room(&mut self, is_follower: bool, size: usize, now: Instant) -> bool {
+        let is_gone = |it: &Cached| it.session.is_some() && now >= it.last_used + EVICTION_AFTER;
+        let gone = self
+            .by_id
+            .iter()
+            .filter(|(_, it)| is_gone(it))
+            .map(|(id, _)| *id);
+        Vec::from_iter(gone)
+            .into_iter()
+            .for_each(|id| self.evict(id));
+        let room = &self.rooms[usize::from(is_follower)];
+        if room.partitions + size > PARTITIONS_MAX {
+            return false;
+        }
+        if room.sessions < room.slots_max {
+            return true;
+        }
+        let smaller = (self.by_id.iter())
+            .filter(|(_, it)| !is_follower && !it.claim.is_follower && it.size < size);
+        let smallest = smaller.min_by_key(|(_, it)| it.size).map(|(id, _)| *id);
+        smallest.inspect(|id| self.evict(*id)).is_some()
+    }
+
+    /// Returns false if the session has grown too much.
+    fn resize(&mut self, id: i32, size: usize) -> bool {
+        let Some(cached) = self.by_id.get_mut(&id).filter(|it| it.size != size) else {
+            return true;
+        };
+        let room = &mut self.rooms[usize::from(cached.claim.is_follower)];
+        room.partitions += size - std::mem::replace(&mut cached.size, size);
+        room.partitions <= PARTITIONS_MAX
+    }
+
+    fn evict(&mut self, id: i32) {
+        ShardCounterKind::FetchSessionEvictions.add(1);
+        self.remove(id);
+    }
+
+    fn remove(&mut self, id: i32) {
+        if let Some(cached) = self.by_id.remove(&id) {
+            let room = &mut self.rooms[usize::from(cached.claim.is_follower)];
+            (room.sessions, room.partitions) = (room.sessions - 1, room.partitions - cached.size);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CONSUMER: SessionClaim = SessionClaim {
+        id: 0,
+        epoch: INITIAL_EPOCH,
+        has_topic_ids: false,
+        is_follower: false,
+    };
+
+    /// Creates a session whose fetch has ended.
+    fn add(cache: &mut SessionCache, claim: SessionClaim, size: usize, now: Instant) -> i32 {
+        let id = cache.add(claim, None, size, now);
+        if let Some(cached) = cache.by_id.get_mut(&id) {
+            cached.session = Some(Session::new(Weak::new(), 0, 0));
+        }
+        id
+    }
+
+    #[test]
+    fn invalid_sessions_are_refused() {
+        let (mut cache, now) = (SessionCache::new([10; 2], 1..100), Instant::now());
+        let id = add(&mut cache, CONSUMER, 1, now);
+        let next = SessionClaim {
+            id,
+            epoch: 1,
+            ..CONSUMER
+        };
+        let mut error_of = |claim, owner| cache.resume(claim, &owner, now).err();
+        let (unknown, invalid) = (
+            ErrorCode::FetchSessionIdNotFound,
+            ErrorCode::InvalidFetchSessionEpoch,
+        );
+        assert_eq!(
+            error_of(SessionClaim { id: 77, ..next }, None),
+            Some(unknown)
+        );
+        assert_eq!(
+            error_of(next, Some(KafkaPrincipal::anonymous())),
+            Some(unknown)
+        );
+        assert_eq!(
+            error_of(
+                SessionClaim {
+                    is_follower: true,
+                    ..next
+                },
+                None
+            ),
+            Some(unknown)
+        );
+        assert_eq!(
+            error_of(SessionClaim { epoch: 2, ..next }, None),
+            Some(invalid)
+        );
+        let by_id = SessionClaim {
+            has_topic_ids: true,
+            ..next
+        };
+        assert_eq!(
+            error_of(by_id, None),
+            Some(ErrorCode::FetchSessionTopicIdError)
+        );
+        assert_eq!(error_of(next, None), None);
+        assert_eq!(
+            error_of(SessionClaim { epoch: 2, ..next }, None),
+            Some(invalid),
+            "a fetch is running"
+        );
+    }
+
+    #[test]
+    fn a_full_cache_evicts_smaller_or_old_sessions() {
+        let (mut cache, now) = (SessionCache::new([1; 2], 1..3), Instant::now());
+        let mut open = |size, is_follower, now| {
+            add(
+                &mut cache,
+                SessionClaim {
+                    is_follower,
+                    ..CONSUMER
+                },
+                size,
+                now,
+            ) > 0
+        };
+        assert!(open(1, false, now) && !open(1, false, now));
+        assert!(open(2, false, now));
+        assert!(open(1, true, now), "followers have their own room");
+        assert!(!open(9, true, now) && open(9, false, now));
+        let later = now + EVICTION_AFTER;
+        assert!(!open(PARTITIONS_MAX + 1, false, later));
+        assert!(open(1, false, later) && open(1, true, later));
+    }
+}

@@ -1,0 +1,394 @@
+//! A running fetch, on the shard of its connection. In each round it lets all parts of its session read, and then responds
+//! or waits. One task of the shard continues the fetches that are woken or have reached their deadlines.
+//!
+//! A fetch without records waits at least `remote.fetch.max.wait.ms` for the store (KIP-1018), so that `max.wait.ms=0` gets
+//! some too. One with records does not wait for it, except after [`StoreWait::DownloadingAgain`]. A failed read of the
+//! store ends the wait only after [`ERROR_DELAY`].
+//!
+//! Invariant: a fetch waits only after a round in which all parts were told to wake it.
+
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use node::metrics::requests::DelayedFetchTime;
+use protocol::error::ErrorCode;
+use ring::event::{OneshotSender, first_of};
+
+use super::params::FetchParams;
+use super::read_changes::ShardRead;
+use super::session_cache::OpenSession;
+use super::{FetchId, Fetches, Row, response};
+use crate::partition::changes::Needed;
+use crate::request::ApiRequest;
+use crate::request::response_queue::{PendingResponse, ResponseQueue};
+use crate::shard::Shard;
+use crate::shard_requests::fetch_records::{LogReadResult, ReadAttempt};
+use crate::shard_requests::remote_reads::{ERROR_DELAY, StoreWait};
+
+pub struct Fetch {
+    session: OpenSession,
+    params: FetchParams,
+    then: Then,
+    /// The parts that have not returned their reads of this round.
+    missing: usize,
+    /// The parts of this round wake the fetch.
+    may_wait: bool,
+    /// One has done so during the round.
+    is_woken: bool,
+    waiting: Option<(Instant, DelayedFetchTime)>,
+    waited: Duration,
+    /// The appends since a follower's last response.
+    appends: u32,
+    store_needed_since: Option<Instant>,
+}
+
+/// What happens with the results.
+#[expect(clippy::large_enum_variant, reason = "the large one is the usual one")]
+pub enum Then {
+    Respond(ApiRequest, PendingResponse),
+    /// A task gets them, with the time that the fetch has waited.
+    Return(OneshotSender<(OpenSession, Duration)>),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Due {
+    /// By its key.
+    Fetch(usize),
+    /// The read of a part, by the number of its session.
+    Parked(u64),
+}
+
+impl Fetches {
+    pub(super) fn start(
+        self: &Rc<Self>,
+        shard: &Rc<Shard>,
+        session: OpenSession,
+        params: FetchParams,
+        then: Then,
+    ) -> FetchId {
+        let (number, may_wait) = (
+            session.number,
+            params.min_bytes > 0 && ring::timer::now() < params.deadline,
+        );
+        let key = self.running.borrow_mut().insert(Fetch {
+            session,
+            params,
+            then,
+            missing: 0,
+            may_wait,
+            is_woken: false,
+            waiting: None,
+            waited: Duration::ZERO,
+            appends: 0,
+            store_needed_since: None,
+        });
+        self.begin_round(shard, key, ReadAttempt::First);
+        FetchId {
+            shard: self.id,
+            key,
+            session: number,
+        }
+    }
+
+    fn begin_round(self: &Rc<Self>, shard: &Rc<Shard>, key: usize, attempt: ReadAttempt) {
+        let mut running = self.running.borrow_mut();
+        let (fetch, mut own) = (&mut running[key], None);
+        let id = FetchId {
+            shard: self.id,
+            key,
+            session: fetch.session.number,
+        };
+        // One of several shards is expected to contribute only its share.
+        let shares = fetch
+            .session
+            .parts
+            .iter()
+            .filter(|it| !it.slots.is_empty())
+            .count()
+            .max(1);
+        let appends = fetch.linger().map_or(0, |(_, missing)| missing);
+        let wake_after = fetch.may_wait.then_some(Needed {
+            bytes: fetch.params.min_bytes.div_ceil(shares as u64),
+            appends: appends.div_ceil(shares as u32),
+        });
+        for (index, part) in fetch.session.parts.iter_mut().enumerate() {
+            if part.slots.is_empty() && part.changes.is_empty() {
+                continue;
+            }
+            let mut read = part
+                .read
+                .take()
+                .unwrap_or_else(|| ShardRead::new(id, index, &fetch.params.read));
+            (read.fetch, read.attempt, read.wake_after) = (id, attempt, wake_after);
+            (read.params, read.min_bytes) = (fetch.params.read.clone(), fetch.params.min_bytes);
+            std::mem::swap(&mut read.changes, &mut part.changes);
+            fetch.missing += 1;
+            match part.owner == self.id {
+                true => own = Some(read),
+                false => self.lists.add(part.owner, Row::Read(read)),
+            }
+        }
+        let missing = fetch.missing;
+        drop(running);
+        match own {
+            Some(read) => self.read_for(shard, read),
+            None if missing == 0 => self.end_round(shard, key),
+            None => {}
+        }
+    }
+
+    /// A part has read.
+    pub(super) fn on_read(self: &Rc<Self>, shard: &Rc<Shard>, mut read: Box<ShardRead>) {
+        let (mut running, id) = (self.running.borrow_mut(), read.fetch);
+        let Some(fetch) = running
+            .get_mut(id.key)
+            .filter(|it| it.session.number == id.session)
+        else {
+            return; // Its connection has ended.
+        };
+        for (entry, _, result) in read.results.drain(..) {
+            fetch.session.add_read(entry, result);
+        }
+        fetch.appends = fetch.appends.saturating_add(read.appends);
+        let part = read.part;
+        fetch.session.parts[part].read = Some(read);
+        fetch.missing -= 1;
+        if fetch.missing == 0 {
+            drop(running);
+            self.end_round(shard, id.key);
+        }
+    }
+
+    fn end_round(self: &Rc<Self>, shard: &Rc<Shard>, key: usize) {
+        let mut running = self.running.borrow_mut();
+        let (fetch, now) = (&mut running[key], ring::timer::now());
+        let until = fetch
+            .waits_until(shard, now)
+            .filter(|it| now < *it && !self.has_ended.get());
+        match until {
+            Some(until) if fetch.may_wait && !fetch.is_woken => {
+                fetch.waiting = Some((until, DelayedFetchTime::begin()));
+                self.set_deadline(until, Due::Fetch(key));
+            }
+            Some(_) => {
+                (fetch.may_wait, fetch.is_woken) = (true, false);
+                drop(running);
+                self.begin_round(shard, key, ReadAttempt::Repeated);
+            }
+            None => {
+                let fetch = running.remove(key);
+                drop(running);
+                fetch.finish(shard, now);
+            }
+        }
+    }
+
+    /// Lets a fetch read again, if it still runs.
+    pub(super) fn wake(self: &Rc<Self>, shard: &Rc<Shard>, id: FetchId) {
+        let has_session = |it: &Fetch| it.session.number == id.session;
+        if self.running.borrow().get(id.key).is_some_and(has_session) {
+            self.resume(shard, id.key);
+        }
+    }
+
+    fn resume(self: &Rc<Self>, shard: &Rc<Shard>, key: usize) {
+        let mut running = self.running.borrow_mut();
+        let fetch = &mut running[key];
+        let Some((until, time)) = fetch.waiting.take() else {
+            fetch.is_woken = true;
+            return;
+        };
+        self.deadlines
+            .borrow_mut()
+            .remove(&(until, Due::Fetch(key)));
+        fetch.waited += time.end();
+        // Otherwise this round is expected to be the last, and no part should wake the fetch after its response.
+        fetch.may_wait = fetch.params.min_bytes > 1 || fetch.linger().is_some();
+        let quotas = match &fetch.then {
+            Then::Respond(request, _) => request.quotas.clone(),
+            Then::Return(_) => Default::default(),
+        };
+        drop(running);
+        quotas.measure(&shard.quotas, || {
+            self.begin_round(shard, key, ReadAttempt::Repeated)
+        });
+    }
+
+    pub(super) fn set_deadline(&self, at: Instant, due: Due) {
+        self.deadlines.borrow_mut().insert((at, due));
+        if self.timer.get().is_none_or(|timer| at < timer) {
+            self.timer.set(Some(at));
+            self.woken.added.notify();
+        }
+    }
+
+    pub(super) async fn wake_forever(self: Rc<Self>, shard: Rc<Shard>) {
+        let mut sessions = Vec::new();
+        loop {
+            self.timer
+                .set(self.deadlines.borrow().first().map(|(at, _)| *at));
+            let until = self
+                .timer
+                .get()
+                .unwrap_or(ring::timer::now() + ring::timer::LONGEST);
+            first_of(self.woken.added.wait(), ring::timer::sleep_until(until)).await;
+            std::mem::swap(&mut sessions, &mut self.woken.parts.borrow_mut());
+            sessions
+                .drain(..)
+                .for_each(|it| self.on_part_woken(&shard, it));
+            while let Some(due) = self.pop_due() {
+                match due {
+                    Due::Fetch(key) => self.resume(&shard, key),
+                    Due::Parked(session) => self.on_part_woken(&shard, session),
+                }
+            }
+        }
+    }
+
+    fn pop_due(&self) -> Option<Due> {
+        let mut deadlines = self.deadlines.borrow_mut();
+        let is_due = deadlines.first()?.0 <= ring::timer::now() || self.has_ended.get();
+        is_due.then(|| deadlines.pop_first())?.map(|(_, due)| due)
+    }
+
+    /// Lets all fetches respond, and none wait any more, because the node is stopping.
+    pub fn end(&self) {
+        self.has_ended.set(true);
+        self.woken.added.notify();
+    }
+
+    /// The number of fetches that wait.
+    pub fn waiting(&self) -> usize {
+        self.running
+            .borrow()
+            .iter()
+            .filter(|(_, it)| it.waiting.is_some())
+            .count()
+    }
+
+    /// Drops the fetches of a connection that has ended.
+    pub fn abandon(&self, responses: &Rc<ResponseQueue>) {
+        self.remove(
+            |it| matches!(&it.then, Then::Respond(_, response) if response.is_in(responses)),
+        );
+    }
+
+    /// Drops the fetch of a task, if it still runs.
+    pub(super) fn cancel(&self, id: FetchId) {
+        self.remove(|it| it.session.number == id.session && matches!(it.then, Then::Return(_)));
+    }
+
+    fn remove(&self, selects: impl Fn(&Fetch) -> bool) {
+        self.running.borrow_mut().retain(|key, fetch| {
+            if let Some((until, _)) = fetch.waiting.as_ref().filter(|_| selects(fetch)) {
+                self.deadlines
+                    .borrow_mut()
+                    .remove(&(*until, Due::Fetch(key)));
+            }
+            !selects(fetch)
+        });
+    }
+}
+
+impl Fetch {
+    /// Until when the fetch waits with its present results. `None`, or a time that has passed, if it responds.
+    fn waits_until(&mut self, shard: &Shard, now: Instant) -> Option<Instant> {
+        let is_follower = self.params.read.follower.is_some();
+        let (mut available, mut excess, mut needs_store) = (0u64, 0, false);
+        for (entry, read) in &self.session.reads {
+            if read.is_urgent() && (is_follower || !is_unavailable(read.error)) {
+                return None;
+            }
+            let of_read =
+                read.available_bytes(self.session.entries[*entry as usize].wanted.max_bytes);
+            available = available.saturating_add(of_read);
+            // One batch may exceed the limit of its partition.
+            excess = excess.max((read.bytes() as u64).saturating_sub(of_read));
+            needs_store |= read.store_wait.is_some();
+        }
+        let available = available.saturating_add(excess);
+        let until = match self.linger() {
+            _ if self.session.parts.iter().all(|it| it.slots.is_empty()) => return None,
+            Some((until, _)) if available > 0 && self.params.min_bytes > 0 => {
+                until.min(self.params.deadline)
+            }
+            _ if available >= self.params.min_bytes => now,
+            _ => self.params.deadline,
+        };
+        match needs_store {
+            true => Some(self.store_wait_until(shard, until, available > 0)),
+            false => Some(until),
+        }
+    }
+
+    /// The same for a fetch that would wait until `otherwise` if no partition needed the store.
+    fn store_wait_until(
+        &mut self,
+        shard: &Shard,
+        otherwise: Instant,
+        has_records: bool,
+    ) -> Instant {
+        let wait = shard
+            .borrow_live()
+            .tiering
+            .as_ref()
+            .map_or(Duration::ZERO, |it| it.fetch_wait_max);
+        let (now, reads) = (ring::timer::now(), &self.session.reads);
+        let began = *self.store_needed_since.get_or_insert(now);
+        let waits = || {
+            reads
+                .iter()
+                .filter_map(|(_, it): &(_, LogReadResult)| it.store_wait)
+        };
+        let for_records = self.params.deadline.max(began + wait);
+        let until = match has_records {
+            true => otherwise,
+            false if waits().any(|it| matches!(it, StoreWait::Failed(_))) => began + ERROR_DELAY,
+            false => for_records,
+        };
+        let until = waits().fold(until, |until, it| match it {
+            StoreWait::DownloadingAgain(since) => until.max(since + wait),
+            _ => until,
+        });
+        let until = until.min(for_records.max(began + ERROR_DELAY));
+        if let Some(remote) = &shard.node.remote
+            && now >= for_records.max(until)
+            && waits().any(|it| it == StoreWait::Downloading)
+        {
+            remote.counters.expired_fetches.add(1);
+        }
+        until
+    }
+
+    /// Until when a follower's response is delayed for more appends, and for how many.
+    fn linger(&self) -> Option<(Instant, u32)> {
+        let limit = self.session.linger.next(ring::timer::now())?;
+        (limit.appends > self.appends).then(|| (limit.until, limit.appends - self.appends))
+    }
+
+    fn finish(mut self, shard: &Shard, now: Instant) {
+        if self.params.read.follower.is_some() {
+            self.session.linger.on_response(self.appends, now);
+        }
+        match self.then {
+            Then::Return(task) => task.send((self.session, self.waited)),
+            Then::Respond(request, pending) => {
+                request.metrics.on_fetch_waited(self.waited);
+                let respond =
+                    || response::respond(shard, &request, self.session, &self.params.read);
+                pending.complete(request.quotas.measure(&shard.quotas, respond));
+            }
+        }
+    }
+}
+
+/// Whether the partition does not exist, or the client may not read it. This error does not end a consumer's wait
+/// for other partitions, since it may keep requesting the partition.
+fn is_unavailable(error: ErrorCode) -> bool {
+    matches!(
+        error,
+        ErrorCode::UnknownTopicId
+            | ErrorCode::UnknownTopicOrPartition
+            | ErrorCode::TopicAuthorizationFailed
+    )
+}

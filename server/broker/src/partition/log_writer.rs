@@ -1,0 +1,122 @@
+//! Writes the queued appends of all partitions of a shard. At the end of a turn it starts one write for each log, and it
+//! completes those of a disk together, so that their responses and the fetches that they wake need one pass.
+//!
+//! One task does that for the whole shard. Only a write with more steps than adding batches, such as a roll, gets a task
+//! of its own. Invariant: a partition is here only while its `LogWriteTaskState` is busy, and only once.
+
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use engine::{CompletedAppend, RunningLogWrite};
+use node::clock;
+use ring::event::{LocalNotify, first_of};
+use ring::{DiskWriteStallTrackingGuard, MountedFileSystem};
+
+use super::Partition;
+use super::advance_high_watermark::CompletedDelayedOperations;
+
+/// Further writes begin a new group, so that the first ones do not wait long, and a slow disk shows progress.
+const GROUP_BYTES_MAX: usize = 1 << 20;
+
+#[derive(Default)]
+pub struct LogWriter {
+    queued: RefCell<Vec<Rc<Partition>>>,
+    added: LocalNotify,
+    is_running: Cell<bool>,
+    /// Empty lists that the partitions use in turn.
+    pub(super) spare_appends: Cell<Vec<CompletedAppend>>,
+    pub(super) spare_completed: Cell<CompletedDelayedOperations>,
+}
+
+type Writes = Vec<(Rc<Partition>, RunningLogWrite)>;
+
+/// Writes of one turn to one disk. The kernel makes them in order.
+struct Group {
+    disk: MountedFileSystem,
+    bytes: usize,
+    writes: Writes,
+    _pending: DiskWriteStallTrackingGuard,
+}
+
+#[derive(Default)]
+struct InFlight {
+    groups: Vec<Group>,
+    spare: Vec<Writes>,
+}
+
+impl LogWriter {
+    pub(super) fn add(self: &Rc<Self>, partition: Rc<Partition>) {
+        let mut queued = self.queued.borrow_mut();
+        queued.push(partition);
+        if queued.len() == 1 {
+            self.added.notify();
+        }
+        if !self.is_running.replace(true) {
+            ring::spawn(self.clone().run());
+        }
+    }
+
+    async fn run(self: Rc<Self>) {
+        let (mut in_flight, mut partitions) = (InFlight::default(), Vec::new());
+        loop {
+            let complete = poll_fn(|context| {
+                in_flight.complete(context);
+                Poll::<()>::Pending
+            });
+            first_of(complete, self.added.wait()).await;
+            ring::yield_to_end_of_turn().await;
+            std::mem::swap(&mut partitions, &mut self.queued.borrow_mut());
+            in_flight.start(&mut partitions);
+        }
+    }
+}
+
+impl InFlight {
+    fn start(&mut self, partitions: &mut Vec<Rc<Partition>>) {
+        let (earlier, now_ms) = (self.groups.len(), clock::turn_ms());
+        for partition in partitions.drain(..) {
+            let Some(write) = partition.next_write(now_ms) else {
+                continue;
+            };
+            if !write.is_plain() {
+                ring::spawn(async move { partition.run_write(write).await });
+                continue;
+            }
+            let disk = write.disk();
+            let has_room = |it: &Group| it.disk == disk && it.bytes < GROUP_BYTES_MAX;
+            let open = self.groups[earlier..].iter().rposition(has_room);
+            let at = open.map_or(self.groups.len(), |at| earlier + at);
+            if open.is_none() {
+                self.groups.push(Group {
+                    disk,
+                    bytes: 0,
+                    writes: self.spare.pop().unwrap_or_default(),
+                    _pending: disk.begin_write(ring::timer::now()),
+                });
+            }
+            partition.on_write_begun(disk);
+            self.groups[at].bytes += write.bytes();
+            self.groups[at].writes.push((partition, write.start()));
+        }
+    }
+
+    /// Only the last write of a group wakes the task.
+    fn complete(&mut self, context: &mut Context<'_>) {
+        self.groups.retain_mut(|group| {
+            while let Some((partition, write)) = group.writes.last_mut() {
+                let Poll::Ready(written) = Pin::new(write).poll(context) else {
+                    return true;
+                };
+                partition.on_write_ended();
+                partition.finish_write(written);
+                group.writes.pop();
+            }
+            self.spare.push(std::mem::take(&mut group.writes));
+            engine::free_written_copies();
+            false
+        });
+    }
+}

@@ -1,0 +1,113 @@
+//! Collects what Produce or Fetch has for each other shard, and sends it as one list at the end of the turn.
+//!
+//! The receiver keeps the emptied list for its own rows, so lists go back and forth. Invariant: the rows for one shard
+//! keep their order. A message of `messaging` may overtake them.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+use node::quota::request_time::RequestTimeNotYetCharged;
+use node::quota::shard_quotas::ShardQuotas;
+use ring::event::LocalNotify;
+
+use super::messaging::ShardOutbox;
+use super::{Shard, ShardId};
+
+/// How long a row that no request waits for stays in its list, unless others follow.
+const UNHURRIED_WAIT_MAX: Duration = Duration::from_millis(100);
+/// The unused lists that are kept for each shard, and the rows that such a list may have room for.
+const SPARE_LISTS_MAX: usize = 4;
+const SPARE_ROWS_MAX: usize = 4096;
+
+/// Each row with the quota for which its time counts.
+pub type List<R> = Vec<(R, Option<RequestTimeNotYetCharged>)>;
+
+pub struct Lists<R> {
+    by_shard: RefCell<Vec<List<R>>>,
+    /// The shards whose lists have rows.
+    filled: RefCell<Vec<ShardId>>,
+    spare: RefCell<Vec<List<R>>>,
+    is_due: Cell<bool>,
+    added: LocalNotify,
+    outbox: Rc<ShardOutbox>,
+    quotas: Rc<ShardQuotas>,
+    receive: fn(&Rc<Shard>, List<R>),
+}
+
+impl<R: Send + 'static> Lists<R> {
+    /// `receive` runs on the other shard, and passes the list to [`Lists::drain`] there.
+    pub fn start(shard: &Shard, receive: fn(&Rc<Shard>, List<R>)) -> Rc<Lists<R>> {
+        let lists = Rc::new(Lists {
+            by_shard: RefCell::new(shard.ids().map(|_| Vec::new()).collect()),
+            filled: RefCell::default(),
+            spare: RefCell::default(),
+            is_due: Cell::new(false),
+            added: LocalNotify::new(),
+            outbox: shard.outbox.clone(),
+            quotas: shard.quotas.clone(),
+            receive,
+        });
+        ring::spawn(lists.clone().send_forever());
+        lists
+    }
+
+    pub fn add(&self, to: ShardId, row: R) {
+        self.add_unhurried(to, row);
+        if !self.is_due.replace(true) {
+            self.added.notify();
+        }
+    }
+
+    /// Adds a row that is not worth waking the other shard.
+    pub fn add_unhurried(&self, to: ShardId, row: R) {
+        let list = &mut self.by_shard.borrow_mut()[to.0];
+        if list.is_empty() {
+            *list = self.spare.borrow_mut().pop().unwrap_or_default();
+            self.filled.borrow_mut().push(to);
+            self.added.notify();
+        }
+        list.push((row, self.quotas.measured_time()));
+    }
+
+    /// Sends all lists now.
+    pub fn send(&self) {
+        self.is_due.set(false);
+        for to in self.filled.borrow_mut().drain(..) {
+            let (list, receive) = (
+                std::mem::take(&mut self.by_shard.borrow_mut()[to.0]),
+                self.receive,
+            );
+            self.outbox
+                .post(to, Box::new(move |there| receive(there, list)));
+        }
+    }
+
+    /// Handles the rows of a list that has arrived.
+    pub fn drain(&self, mut list: List<R>, mut handle: impl FnMut(R)) {
+        for (row, time) in list.drain(..) {
+            match time {
+                None => handle(row),
+                Some(time) => time.measure(|| handle(row)),
+            }
+        }
+        let (mut spare, shards) = (self.spare.borrow_mut(), self.by_shard.borrow().len());
+        if list.capacity() <= SPARE_ROWS_MAX && spare.len() < SPARE_LISTS_MAX * shards {
+            spare.push(list);
+        }
+    }
+
+    async fn send_forever(self: Rc<Self>) {
+        loop {
+            self.added.wait().await;
+            let due = async {
+                while !self.is_due.get() && !self.filled.borrow().is_empty() {
+                    self.added.wait().await;
+                }
+            };
+            let _ = ring::timer::timeout(UNHURRIED_WAIT_MAX, due).await;
+            ring::yield_to_end_of_turn().await;
+            self.send();
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Counts the allocations and tasks of small requests, on a node with two shards.
+//!
+//! The client runs on the node's thread, but encodes and decodes outside the counted time.
+
+use protocol::ids::{ProducerEpoch, ProducerId};
+use protocol::messages::fetch::{FetchRequest, FetchResponse, FetchTopic};
+use protocol::messages::produce::{
+    PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
+};
+use protocol::wire::Records;
+
+use super::session_tests::from;
+use super::*;
+
+const FEW: i32 = 4;
+const MANY: i32 = 64;
+/// Lists grow to their sizes in the first half, which is not counted.
+const ROUNDS: i32 = 80;
+const VERSION: i16 = 11;
+
+/// What a request usually takes. In some rounds a list grows, or a timer of the node is due.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Clone, Copy)]
+struct Cost {
+    allocations: u64,
+    tasks: u64,
+}
+
+struct Client {
+    stream: TcpStream,
+    reader: FrameReader,
+    node: TestNode,
+    runtime: ring::Runtime,
+}
+
+impl Client {
+    fn start() -> Client {
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
+        let (node, stream) = runtime.block_on(async {
+            let node = TestNode::alone(MANY, &[("num.shards", "2")]).await;
+            let port = endpoint_of(&node.shard, ONE).unwrap().port;
+            (
+                node,
+                ring::net::connect(([127, 0, 0, 1], port).into())
+                    .await
+                    .unwrap(),
+            )
+        });
+        Client {
+            stream,
+            reader: FrameReader::new(1 << 20),
+            node,
+            runtime,
+        }
+    }
+
+    /// Returns the body of the response.
+    fn call(&mut self, key: ApiKey, body: impl FnOnce(&mut WireEncoder)) -> (Cost, Bytes) {
+        let mut encoder = WireEncoder::new();
+        encoder.i32(0);
+        let header = RequestHeader {
+            request_api_key: key.code(),
+            request_api_version: VERSION,
+            ..Default::default()
+        };
+        header
+            .encode(&mut encoder, key.spec().request_header_version(VERSION))
+            .unwrap();
+        body(&mut encoder);
+        let size = encoder.len() as i32 - 4;
+        encoder.patch_i32(0, size);
+        let request = vec![BytesOrFileSliceToSend::Bytes(encoder.finish().bytes.into())];
+        let (mut frames, mut tasks) = (Vec::with_capacity(1), 0);
+        let exchange = async {
+            let before = ring::tasks_spawned();
+            self.stream.send_pieces(request).await.unwrap();
+            while frames.is_empty() {
+                let (buffer, limit) = self.reader.take_buffer();
+                let (received, buffer) = self.stream.recv_at_most(buffer, limit).await;
+                assert_ne!(received.unwrap(), 0);
+                self.reader.put_buffer(buffer, &mut frames).unwrap();
+            }
+            tasks = ring::tasks_spawned() - before;
+        };
+        let allocations =
+            allocation_counter::measure(|| self.runtime.block_on(exchange)).count_total;
+        let mut decoder = WireDecoder::new(&frames[0]);
+        ResponseHeader::decode(&mut decoder, key.spec().response_header_version(VERSION)).unwrap();
+        let body = frames[0].slice(frames[0].len() - decoder.remaining()..);
+        (Cost { allocations, tasks }, body)
+    }
+
+    /// Appends the batch with this number to the first partitions, as an idempotent producer.
+    fn produce(&mut self, partitions: i32, number: i32) -> Cost {
+        let options = BatchOptions {
+            producer_id: ProducerId(7),
+            producer_epoch: ProducerEpoch(0),
+            base_sequence: number,
+            ..Default::default()
+        };
+        let batch = batch(b"value", options);
+        let data = |index| PartitionProduceData {
+            index,
+            records: Some(Records::Bytes((&*batch).into())),
+        };
+        let topic = TopicProduceData {
+            name: "t".into(),
+            partition_data: (0..partitions).map(data).collect(),
+            ..Default::default()
+        };
+        let request = ProduceRequest {
+            acks: -1,
+            timeout_ms: 20_000,
+            topic_data: vec![topic],
+            ..Default::default()
+        };
+        let (cost, body) = self.call(ApiKey::Produce, |encoder| {
+            request.encode(encoder, VERSION).unwrap()
+        });
+        let response = ProduceResponse::decode(&mut WireDecoder::new(&body), VERSION).unwrap();
+        let appended = response.responses[0].partition_responses.iter();
+        assert_eq!(
+            appended
+                .filter(|it| it.base_offset == i64::from(number))
+                .count(),
+            partitions as usize
+        );
+        cost
+    }
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        let connections = self.node.connections.take();
+        self.runtime
+            .block_on(async { connections.iter().for_each(|it| it.close("test")) });
+    }
+}
+
+/// The median of the later rounds.
+fn usual(round: impl FnMut(i32) -> Cost) -> Cost {
+    let mut costs = Vec::from_iter((0..ROUNDS).map(round)).split_off(ROUNDS as usize / 2);
+    costs.sort_unstable();
+    costs[costs.len() / 2]
+}
+
+#[test]
+fn a_further_partition_of_a_produce_request_costs_no_allocation_and_no_task() {
+    let cost_of = |partitions| {
+        let mut client = Client::start();
+        usual(|round| client.produce(partitions, round))
+    };
+    let (few, many) = (cost_of(FEW), cost_of(MANY));
+    println!("{few:?} {many:?}");
+    assert!(many <= few && many.tasks == 0, "{few:?}, but {many:?}");
+}
+
+#[test]
+fn an_unchanged_partition_of_a_fetch_session_costs_no_allocation_and_no_task() {
+    let cost_of = |partitions| {
+        let (mut client, mut session_id) = (Client::start(), 0);
+        usual(|round| {
+            client.produce(FEW, round);
+            let named =
+                (0..if round == 0 { partitions } else { FEW }).map(|it| from(it, round.into()));
+            let topic = FetchTopic {
+                topic: "t".into(),
+                partitions: named.collect(),
+                ..Default::default()
+            };
+            let request = FetchRequest {
+                session_id,
+                session_epoch: round,
+                min_bytes: 1,
+                max_wait_ms: 20_000,
+                topics: vec![topic],
+                ..Default::default()
+            };
+            let (cost, body) = client.call(ApiKey::Fetch, |encoder| {
+                request.encode(encoder, VERSION).unwrap()
+            });
+            let response = FetchResponse::decode(&mut WireDecoder::new(&body), VERSION).unwrap();
+            session_id = response.session_id;
+            let read = response.responses[0].partitions.iter();
+            let with_records =
+                read.filter(|it| matches!(&it.records, Some(Records::Bytes(it)) if !it.is_empty()));
+            assert_eq!(with_records.count(), FEW as usize);
+            cost
+        })
+    };
+    let (few, many) = (cost_of(FEW), cost_of(MANY));
+    println!("{few:?} {many:?}");
+    assert!(many <= few && many.tasks == 0, "{few:?}, but {many:?}");
+}

@@ -1,0 +1,373 @@
+//! Fetch sessions of consumers and followers (KIP-227), with the requests that they send.
+
+use std::pin::pin;
+use std::task::{Context, Waker};
+
+use protocol::batch::BatchIter;
+use protocol::messages::fetch::{
+    FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
+};
+use protocol::wire::Records;
+
+use super::*;
+
+/// The client's end of a session. A test may set its fields between fetches.
+pub(super) struct Session {
+    link: Link,
+    follower: Option<BrokerId>,
+    id: i32,
+    epoch: i32,
+    pub(super) leader_epoch: i32,
+    pub(super) version: i16,
+    topic_id: Uuid,
+    max_bytes: i32,
+    /// For the next fetch.
+    forgotten: Vec<i32>,
+}
+
+/// A partition in a response.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Fetched {
+    index: i32,
+    pub(super) error: ErrorCode,
+    pub(super) batches: usize,
+}
+
+pub(super) fn from(partition: i32, fetch_offset: i64) -> FetchPartition {
+    FetchPartition {
+        partition,
+        fetch_offset,
+        partition_max_bytes: 1 << 20,
+        ..Default::default()
+    }
+}
+
+fn batches(index: i32, batches: usize) -> Fetched {
+    Fetched {
+        index,
+        error: ErrorCode::None,
+        batches,
+    }
+}
+
+fn failed(index: i32, error: ErrorCode) -> Fetched {
+    Fetched {
+        index,
+        error,
+        batches: 0,
+    }
+}
+
+impl Session {
+    pub(super) async fn open(node: &TestNode, follower: Option<BrokerId>) -> Session {
+        Session {
+            link: node.connect().await,
+            follower,
+            id: 0,
+            epoch: 0,
+            leader_epoch: -1,
+            version: 13,
+            topic_id: TOPIC,
+            max_bytes: 1 << 20,
+            forgotten: Vec::new(),
+        }
+    }
+
+    pub(super) async fn fetch(&mut self, named: &[FetchPartition]) -> Vec<Fetched> {
+        self.try_fetch(named).await.unwrap()
+    }
+
+    async fn try_fetch(&mut self, named: &[FetchPartition]) -> Result<Vec<Fetched>, ErrorCode> {
+        let in_epoch = |it: &FetchPartition| FetchPartition {
+            current_leader_epoch: self.leader_epoch,
+            ..it.clone()
+        };
+        let request = FetchRequest {
+            replica_id: self.follower.map_or(-1, |it| it.0),
+            session_id: self.id,
+            session_epoch: self.epoch,
+            max_bytes: self.max_bytes,
+            topics: vec![FetchTopic {
+                topic: "t".into(),
+                topic_id: self.topic_id,
+                partitions: named.iter().map(in_epoch).collect(),
+            }],
+            forgotten_topics_data: vec![ForgottenTopic {
+                topic: "t".into(),
+                topic_id: self.topic_id,
+                partitions: std::mem::take(&mut self.forgotten),
+            }],
+            ..Default::default()
+        };
+        let asked = self
+            .link
+            .send_request(ApiKey::Fetch, self.version, |encoder, version| {
+                request.encode(encoder, version)
+            });
+        let received = asked.unwrap().response(LATE).await.unwrap();
+        let response = received.decode(FetchResponse::decode).unwrap();
+        if response.error_code != 0 {
+            return Err(ErrorCode::from_code(response.error_code).unwrap());
+        }
+        self.id = response.session_id;
+        self.epoch = if self.id == 0 { 0 } else { self.epoch + 1 };
+        let fetched = |data: &PartitionData<'_>| Fetched {
+            index: data.partition_index,
+            error: ErrorCode::from_code(data.error_code).unwrap(),
+            batches: match &data.records {
+                Some(Records::Bytes(records)) => {
+                    BatchIter::new(records).filter(Result::is_ok).count()
+                }
+                _ => 0,
+            },
+        };
+        Ok(response
+            .responses
+            .iter()
+            .flat_map(|it| &it.partitions)
+            .map(fetched)
+            .collect())
+    }
+}
+
+const TWO_SHARDS: [(&str, &str); 1] = [("num.shards", "2")];
+
+async fn append_to(node: &TestNode, index: i32) {
+    assert_eq!(
+        append(&node.owner_of(index).1, Acks::All, b"value").await,
+        ErrorCode::None
+    );
+}
+
+#[test]
+fn incremental_responses_contain_only_changes() {
+    run(async || {
+        let node = TestNode::alone(4, &TWO_SHARDS).await;
+        let mut session = Session::open(&node, None).await;
+        let all = [3, 0, 1, 2];
+        assert_eq!(
+            session.fetch(&all.map(|it| from(it, 0))).await,
+            all.map(|it| batches(it, 0))
+        );
+        assert_eq!(session.fetch(&[]).await, []);
+        for index in all {
+            append_to(&node, index).await;
+            assert_eq!(session.fetch(&[]).await, [batches(index, 1)]);
+            assert_eq!(
+                session.fetch(&[]).await,
+                [batches(index, 1)],
+                "the client has not moved on"
+            );
+            assert_eq!(session.fetch(&[from(index, 1)]).await, []);
+        }
+        session.forgotten = vec![1];
+        append_to(&node, 1).await;
+        assert_eq!(session.fetch(&[]).await, []);
+        assert_eq!(session.fetch(&[from(1, 0)]).await, [batches(1, 2)]);
+        session.forgotten = all.to_vec();
+        assert_eq!(
+            (session.fetch(&[]).await, session.id),
+            (vec![], 0),
+            "an empty session ends"
+        );
+    });
+}
+
+#[test]
+fn partitions_take_turns_in_responses_with_room_for_one() {
+    run(async || {
+        let node = TestNode::alone(4, &TWO_SHARDS).await;
+        let mut session = Session::open(&node, None).await;
+        session.fetch(&[0, 1, 2, 3].map(|it| from(it, 0))).await;
+        for index in 0..4 {
+            append_to(&node, index).await;
+        }
+        session.max_bytes = 1;
+        for turn in 0..8 {
+            let mut fetched = session.fetch(&[]).await;
+            fetched.retain(|it| it.batches > 0);
+            assert_eq!(fetched, [batches(turn % 4, 1)]);
+        }
+    });
+}
+
+#[test]
+fn pipelined_fetches_of_a_session_run_one_after_the_other() {
+    run(async || {
+        let node = TestNode::alone(2, &TWO_SHARDS).await;
+        let mut session = Session::open(&node, None).await;
+        session.fetch(&[from(0, 0), from(1, 0)]).await;
+        let send = |session_epoch| {
+            let request = FetchRequest {
+                session_id: session.id,
+                session_epoch,
+                ..Default::default()
+            };
+            let encode = |encoder: &mut _, version| request.encode(encoder, version);
+            session
+                .link
+                .send_request(ApiKey::Fetch, session.version, encode)
+                .unwrap()
+        };
+        for sent in [1, 2, 3].map(send) {
+            let received = sent.response(LATE).await.unwrap();
+            assert_eq!(
+                received.decode(FetchResponse::decode).unwrap().error_code,
+                0
+            );
+        }
+    });
+}
+
+#[test]
+fn invalid_sessions_are_refused() {
+    run(async || {
+        let node = TestNode::alone(1, &[]).await;
+        let mut session = Session::open(&node, None).await;
+        session.fetch(&[from(0, 0)]).await;
+        session.epoch = 2;
+        assert_eq!(
+            session.try_fetch(&[]).await,
+            Err(ErrorCode::InvalidFetchSessionEpoch)
+        );
+        (session.epoch, session.version) = (1, 12);
+        assert_eq!(
+            session.try_fetch(&[]).await,
+            Err(ErrorCode::FetchSessionTopicIdError)
+        );
+        (session.version, session.follower) = (13, Some(TWO));
+        assert_eq!(
+            session.try_fetch(&[]).await,
+            Err(ErrorCode::FetchSessionIdNotFound)
+        );
+        session.follower = None;
+        assert_eq!(session.fetch(&[]).await, []);
+        let ended = (session.id, session.epoch);
+        session.epoch = -1;
+        assert_eq!(session.fetch(&[from(0, 0)]).await, [batches(0, 0)]);
+        (session.id, session.epoch) = ended;
+        assert_eq!(
+            session.try_fetch(&[]).await,
+            Err(ErrorCode::FetchSessionIdNotFound)
+        );
+    });
+}
+
+#[test]
+fn a_full_cache_evicts_only_a_smaller_session() {
+    run(async || {
+        let node = TestNode::alone(2, &[("max.incremental.fetch.session.cache.slots", "1")]).await;
+        let (mut first, mut second) = (
+            Session::open(&node, None).await,
+            Session::open(&node, None).await,
+        );
+        first.fetch(&[from(0, 0)]).await;
+        assert_eq!(
+            (second.fetch(&[from(1, 0)]).await, second.id),
+            (vec![batches(1, 0)], 0)
+        );
+        assert_eq!(first.fetch(&[]).await, []);
+        second.fetch(&[from(0, 0), from(1, 0)]).await;
+        assert_ne!(second.id, 0);
+        assert_eq!(
+            first.try_fetch(&[]).await,
+            Err(ErrorCode::FetchSessionIdNotFound)
+        );
+    });
+}
+
+#[test]
+fn an_unknown_partition_is_in_every_response_until_it_is_forgotten() {
+    run(async || {
+        let node = TestNode::alone(1, &[]).await;
+        let mut session = Session::open(&node, None).await;
+        session.fetch(&[from(0, 0)]).await;
+        let cases = [
+            (TOPIC, ErrorCode::UnknownTopicOrPartition),
+            (Uuid([4; 16]), ErrorCode::UnknownTopicId),
+        ];
+        for (topic_id, error) in cases {
+            session.topic_id = topic_id;
+            assert_eq!(session.fetch(&[from(7, 0)]).await, [failed(7, error)]);
+            assert_eq!(session.fetch(&[]).await, [failed(7, error)]);
+            session.forgotten = vec![7];
+            assert_eq!(session.fetch(&[]).await, []);
+        }
+    });
+}
+
+#[test]
+fn a_follower_hears_that_a_partition_is_gone() {
+    run(async || {
+        let pair = Pair::start(&[]).await;
+        pair.until_in_sync().await;
+        let mut session = Session::open(&pair.one, Some(TWO)).await;
+        assert_eq!(session.fetch(&[from(0, 0)]).await, [batches(0, 0)]);
+        pair.one.shard.delete_partition(&KEY).await.unwrap();
+        let gone = [failed(0, ErrorCode::NotLeaderOrFollower)];
+        assert_eq!(session.fetch(&[]).await, gone);
+        pair.one.shard.release_replicas(vec![KEY]).await;
+        assert_eq!(session.fetch(&[]).await, gone);
+    });
+}
+
+#[test]
+fn a_follower_may_forget_a_partition_whose_closing_waits_for_a_write() {
+    run(async || {
+        let pair = Pair::start(&[]).await;
+        pair.until_in_sync().await;
+        let (shard, partition) = (&pair.one.shard, pair.one.partition());
+        let mut session = Session::open(&pair.one, Some(TWO)).await;
+        session.fetch(&[from(0, 0)]).await;
+        let mut context = Context::from_waker(Waker::noop());
+        let mut appending = pin!(append(&partition, Acks::Leader, b"last"));
+        let _ = appending.as_mut().poll(&mut context);
+        let mut closing = pin!(shard.close_partition(&KEY));
+        // A file system in memory is written at once.
+        let is_waiting = closing.as_mut().poll(&mut context).is_pending();
+        session.forgotten = vec![0];
+        assert_eq!(session.fetch(&[]).await, []);
+        if is_waiting {
+            closing.await;
+        }
+    });
+}
+
+#[test]
+fn a_followers_session_reads_what_has_changed() {
+    run(async || {
+        let pair = Pair::start(&[]).await;
+        pair.until_in_sync().await;
+        // Beside the session of its fetcher.
+        let mut session = Session::open(&pair.one, Some(TWO)).await;
+        assert_eq!(
+            session.fetch(&[from(0, 0)]).await,
+            [batches(0, 0)],
+            "it is new"
+        );
+        assert_eq!(session.fetch(&[]).await, []);
+        assert_eq!(pair.one.append(Acks::All, b"both").await, ErrorCode::None);
+        assert_eq!(session.fetch(&[]).await, [batches(0, 1)]);
+        assert_eq!(
+            session.fetch(&[]).await,
+            [batches(0, 1)],
+            "it was not stored"
+        );
+        assert_eq!(session.fetch(&[from(0, 1)]).await, []);
+    });
+}
+
+#[test]
+fn a_session_repeats_the_offsets_of_a_partition_in_a_new_epoch() {
+    run(async || {
+        let pair = Pair::start(&[]).await;
+        pair.until_in_sync().await;
+        let mut session = Session::open(&pair.one, Some(TWO)).await;
+        for epoch in [1, 2] {
+            pair.elect(ONE, epoch).await;
+            session.leader_epoch = epoch;
+            assert_eq!(session.fetch(&[from(0, 0)]).await, [batches(0, 0)]);
+            assert_eq!(session.fetch(&[from(0, 0)]).await, []);
+        }
+    });
+}
