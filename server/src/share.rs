@@ -1,6 +1,7 @@
 //! The leader's part of share groups (KIP-932): a share partition for each group that reads a partition, on that partition's shard.
 //!
 //! `handle/share` finds the member's session (`node/state/share_sessions`), and sends `acknowledge` and then `acquire` to the shards.
+//! A fetch visits only the partitions that are marked in its session.
 //! There a `partition` runs the group's `coordinator::share::window`, and stores its changes by `coordination/share_state`.
 
 pub(crate) mod acknowledge;
@@ -27,7 +28,7 @@ use protocol::error::ErrorCode;
 use partition::SharePartition;
 
 /// The settings of a share group. Each request brings the current ones.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub struct Settings {
     pub rules: Rules,
     reads_committed: bool,

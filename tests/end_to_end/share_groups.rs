@@ -18,6 +18,7 @@ macro_rules! like_kafka {
 mod bounds;
 mod deliveries;
 mod limits;
+mod marks;
 mod sessions;
 mod states;
 mod stored_state;

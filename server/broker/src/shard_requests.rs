@@ -2,11 +2,9 @@
 //! request, and `partition/result_collector` collects the results on each shard.
 
 pub mod append_records;
-pub mod delayed_fetch;
 pub mod delete_records;
 pub mod fetch_records;
 pub mod fetch_wakeups;
-pub mod fetch_watchers;
 pub(crate) mod leader_throttle;
 pub mod offset_lookup;
 pub mod readable_replicas;

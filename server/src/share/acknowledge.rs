@@ -33,7 +33,7 @@ impl ShardRequest for Acknowledge {
             );
             match found.and_then(|it| it.ok_or(ErrorCode::UnknownTopicOrPartition)) {
                 Ok(share) => {
-                    share.settings.set(self.settings);
+                    share.configure(self.settings);
                     share.acknowledge(
                         &self.session.member,
                         acks,

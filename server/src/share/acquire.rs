@@ -1,4 +1,4 @@
-//! Acquires records for a ShareFetch on the shard that owns their partitions, or leaves a watcher there.
+//! Acquires records for a ShareFetch on the shard that owns its marked partitions. Those without records lose their marks.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -11,11 +11,10 @@ use broker::partition::fetch_watcher::FetchWatcher;
 use broker::shard::Shard;
 use broker::shard::messaging::{ShardRequest, ShardResponseSender};
 use broker::shard_requests::fetch_records::FirstBatch;
-use broker::shard_requests::fetch_watchers::{FetchWatchers, WakeAfter, watch_for};
 use node::TopicIdPartition;
 use node::state::share_sessions::Session;
 
-use super::partition::SharePartition;
+use super::partition::{SharePartition, wake_session};
 use super::{Settings, SharePartitions};
 
 /// The partitions that are opened or read before other tasks get a turn.
@@ -48,40 +47,30 @@ impl Budget {
     }
 }
 
-/// One fetch's partitions on one shard.
+/// One fetch's marked partitions on one shard.
 pub struct Acquire {
     pub session: Arc<Session>,
     pub settings: Settings,
     pub partitions: Vec<TopicIdPartition>,
     pub budget: Budget,
-    /// With fewer bytes than these nothing is acquired. The watcher stays only if nothing is returned.
-    pub watch: Option<WakeAfter>,
+    /// With fewer bytes than these nothing is acquired.
+    pub min_bytes: u64,
 }
 
 impl ShardRequest for Acquire {
     type Response = (Vec<Fetched>, Budget);
 
     fn serve(mut self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
-        let watcher = self.watch.map(|wake| {
-            let watcher = watch_for(shard, wake);
-            shard
-                .service::<FetchWatchers>()
-                .add(wake.fetch, watcher.clone());
-            watcher
-        });
         let shard = shard.clone();
         ring::spawn(async move {
-            let fetched = self.run(&shard, watcher).await;
-            if let Some(wake) = self.watch.filter(|_| !fetched.is_empty()) {
-                shard.service::<FetchWatchers>().cancel(wake.fetch);
-            }
+            let fetched = self.run(&shard).await;
             done.put((fetched, self.budget));
         });
     }
 }
 
 impl Acquire {
-    async fn run(&mut self, shard: &Rc<Shard>, watcher: Option<Rc<FetchWatcher>>) -> Vec<Fetched> {
+    async fn run(&mut self, shard: &Rc<Shard>) -> Vec<Fetched> {
         let (mut fetched, mut shares) = (Vec::new(), Vec::new());
         for (step, key) in self.partitions.iter().enumerate() {
             match self.open(shard, key) {
@@ -90,11 +79,7 @@ impl Acquire {
             }
             yield_after(step).await;
         }
-        if let Some((watcher, wake)) = watcher.as_ref().zip(self.watch)
-            && wake.bytes > 1
-            && fetched.is_empty()
-            && waits_for_bytes(&shares, &self.session.member, watcher, wake.bytes).await
-        {
+        if self.min_bytes > 1 && fetched.is_empty() && self.waits_for_bytes(shard, &shares).await {
             return fetched;
         }
         for (step, share) in shares.iter().enumerate() {
@@ -105,18 +90,14 @@ impl Acquire {
             let acquired = share
                 .acquire(&budget.demand, budget.bytes, budget.first_batch)
                 .await;
-            if let Some(result) = acquired.transpose() {
-                fetched.push((
+            match acquired.transpose() {
+                Some(result) => fetched.push((
                     share.partition.key,
                     result.inspect(|it| budget.spend(it)).map_err(Refusal::from),
-                ));
+                )),
+                None => share.wait_for_records(&self.session),
             }
             yield_after(step).await;
-        }
-        if let Some(watcher) = watcher.filter(|_| fetched.is_empty()) {
-            shares
-                .iter()
-                .for_each(|it| it.watch(&self.session.member, watcher.clone()));
         }
         fetched
     }
@@ -127,32 +108,31 @@ impl Acquire {
         key: &TopicIdPartition,
     ) -> Result<Rc<SharePartition>, Refusal> {
         let share = SharePartitions::open(shard, key, &self.session.group, self.settings)?;
-        share.settings.set(self.settings);
+        share.configure(self.settings);
         share.join(&self.session)?;
         Ok(share)
     }
-}
 
-/// Lets the watcher wait for more bytes, and returns whether there are fewer than `needed`.
-async fn waits_for_bytes(
-    shares: &[Rc<SharePartition>],
-    member: &str,
-    watcher: &Rc<FetchWatcher>,
-    needed: u64,
-) -> bool {
-    let mut found = 0u64;
-    for share in shares {
-        // The read that follows returns the error.
-        let bytes = share.available_bytes().await.unwrap_or(u64::MAX);
-        found = found.saturating_add(bytes);
-        match bytes {
-            _ if found >= needed => return false,
-            0 => share.watch(member, watcher.clone()),
-            _ => share.partition.watch(watcher.clone()),
+    /// Returns whether the partitions have fewer than `min_bytes`. Then the session is woken when the rest has arrived.
+    async fn waits_for_bytes(&self, shard: &Rc<Shard>, shares: &[Rc<SharePartition>]) -> bool {
+        let (shard, session, mut found) = (shard.clone(), self.session.clone(), 0u64);
+        let watcher = FetchWatcher::new(self.min_bytes, move || _ = wake_session(&shard, &session));
+        for share in shares {
+            // The read that follows returns the error.
+            let bytes = share.available_bytes().await.unwrap_or(u64::MAX);
+            found = found.saturating_add(bytes);
+            match bytes {
+                _ if found >= self.min_bytes => {
+                    watcher.cancel();
+                    return false;
+                }
+                0 => share.wait_for_records(&self.session),
+                _ => share.wait_for_bytes(&self.session, &watcher),
+            }
         }
+        watcher.found(found);
+        true
     }
-    watcher.found(found);
-    true
 }
 
 async fn yield_after(step: usize) {

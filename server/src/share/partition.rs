@@ -1,7 +1,7 @@
 //! One group's use of a partition, on the shard that leads it: its window, its members' sessions, and their waiting requests.
 //!
-//! Its task loads and stores the state (`persist`), expires locks and wakes fetches (`wake`). `read` acquires the records of a fetch,
-//! from the batches that `slice` finds.
+//! Its task loads and stores the state (`persist`), expires locks, marks sessions and wakes their fetches (`wake`). `read` acquires
+//! the records of a fetch, from the batches that `slice` finds.
 //!
 //! Invariant: an acknowledgement is confirmed only when all changes up to it are stored.
 
@@ -31,6 +31,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 pub use read::Delivery;
 use ring::event::{LocalNotify, first_of};
+pub use wake::wake_session;
 
 use super::{Settings, SharePartitions};
 
@@ -41,7 +42,7 @@ pub struct SharePartition {
     shard: Rc<Shard>,
     pub partition: Rc<Partition>,
     group: Arc<str>,
-    pub settings: Cell<Settings>,
+    settings: Cell<Settings>,
     leader_epoch: Cell<LeaderEpoch>,
     /// The start of the window's clock.
     began: Instant,
@@ -49,7 +50,7 @@ pub struct SharePartition {
     window: RefCell<Option<Window>>,
     members: RefCell<HashMap<Arc<str>, Member>>,
     writes: persist::Writes,
-    waiting: wake::Waiting,
+    waiting: Rc<wake::Waiting>,
     /// Held during a read, since two fetches would find the same records.
     reading: ShardLocalAsyncMutex,
     /// The offsets of the last read that found no batch.
@@ -66,6 +67,14 @@ struct Member {
     generation: u64,
     /// The result of [`persist::Writes::verify`] when that generation first fetched.
     verification: u64,
+    /// Waits for the rest of `MinBytes`.
+    more_bytes: Option<Rc<FetchWatcher>>,
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.more_bytes.iter().for_each(|it| it.cancel());
+    }
 }
 
 impl SharePartition {
@@ -85,7 +94,7 @@ impl SharePartition {
             window: RefCell::default(),
             members: RefCell::default(),
             writes: persist::Writes::default(),
-            waiting: wake::Waiting::default(),
+            waiting: Rc::default(),
             reading: ShardLocalAsyncMutex::default(),
             empty: Cell::default(),
             download: RefCell::default(),
@@ -120,8 +129,16 @@ impl SharePartition {
             .remove(&self.partition.key, &self.group);
         self.window.take();
         self.writes.fail(&ErrorCode::NotLeaderOrFollower.into());
-        self.waiting.wake_all();
+        self.wake_all();
         self.ended.notify();
+    }
+
+    /// Applies the settings of a request. They may be older than those of another member, whose next fetch restores its own.
+    pub fn configure(&self, settings: Settings) {
+        if self.settings.replace(settings) != settings {
+            self.waiting.mark_all(self.partition.key);
+            self.waiting.changed.notify();
+        }
     }
 
     /// Notes the session of a fetch. Fails once if the state could not be loaded.
@@ -151,6 +168,7 @@ impl SharePartition {
                     session,
                     generation,
                     verification,
+                    more_bytes: None,
                 },
             );
         }
@@ -159,6 +177,7 @@ impl SharePartition {
 
     /// Releases the records of the members whose sessions have ended.
     pub fn remove_closed(&self) {
+        self.waiting.remove_closed();
         for (member, _) in self
             .members
             .borrow_mut()

@@ -60,6 +60,7 @@ use protocol::messages::controlled_shutdown::{
     ControlledShutdownRequest, ControlledShutdownResponse, RemainingPartition,
 };
 use protocol::messages::header::{RequestHeader, ResponseHeader};
+use protocol::topic_name::SHARE_GROUP_STATE;
 use protocol::wire::{WireDecoder, WireEncoder};
 use ring::net::{BytesOrFileSliceToSend, TcpListener, TcpStream};
 use tempfile::TempDir;
@@ -93,7 +94,16 @@ impl TestNode {
     async fn alone(partitions: i32, settings: &[(&str, &str)]) -> TestNode {
         let listener = TcpListener::bind("127.0.0.1:0".parse().unwrap(), 16).unwrap();
         let image = image(&[(ONE, listener.local_addr().unwrap().port())], partitions);
-        let node = TestNode::start(ONE, listener, &image, settings, partitions);
+        TestNode::leading(listener, &image, settings, partitions).await
+    }
+
+    async fn leading(
+        listener: TcpListener,
+        image: &MetadataImage,
+        settings: &[(&str, &str)],
+        partitions: i32,
+    ) -> TestNode {
+        let node = TestNode::start(ONE, listener, image, settings, partitions);
         for index in (0..partitions).map(PartitionIndex) {
             let (shard, partition) = node.owner_of(index.0);
             let assignment = image.topic("t").unwrap().partition(index).unwrap();
@@ -112,7 +122,8 @@ impl TestNode {
         (shard, shard.partition(&key).unwrap())
     }
 
-    /// Starts with the first `replicas` partitions of the topic.
+    /// Starts with the first `replicas` partitions of the topic. With a topic of share states the node is standalone, and
+    /// also has that topic's partition.
     fn start(
         id: BrokerId,
         listener: TcpListener,
@@ -137,9 +148,13 @@ impl TestNode {
         let directories = opening.finish(&config, &store.image()).unwrap();
         let member = ZkBrokerStatus::new(BrokerEpoch(i64::from(id.0)));
         member.follow_controller(CONTROLLER);
-        let node =
-            SharedNodeState::new(config, MetadataMode::ZooKeeper(member), directories, image);
+        let states = image.topic(SHARE_GROUP_STATE);
+        let mode = states.map_or(MetadataMode::ZooKeeper(member), |_| {
+            MetadataMode::Standalone
+        });
+        let node = SharedNodeState::new(config, mode, directories, image);
         let keys = (0..replicas).map(|index| TopicIdPartition::new(TOPIC, PartitionIndex(index)));
+        let keys = keys.chain(states.map(|it| TopicIdPartition::new(it.id, PartitionIndex(0))));
         let mut placed = ReplicasToPlaceOnShards::default();
         keys.clone().for_each(|key| placed.add(key, &[]));
         node.change_placement(|planner| planner.place(placed));
@@ -154,10 +169,11 @@ impl TestNode {
                 .clone()
                 .filter(|key| node.partition_owners().shard_of(key) == Some(id));
             let logs = own.map(|key| {
-                let name = TopicPartition::new("t", key.partition);
+                let topic = image.topic_by_id(key.topic_id).unwrap();
+                let name = TopicPartition::new(&topic.name, key.partition);
                 let log = node
                     .directories
-                    .create_log(&name, TOPIC, log_config.clone());
+                    .create_log(&name, key.topic_id, log_config.clone());
                 ShardAssignedLog::new(key, log.unwrap(), None)
             });
             let setup = ShardThreadStartArgs {

@@ -12,7 +12,6 @@ use broker::replica_fetcher::ReplicaFetcherManager;
 use broker::shard::services::PerShardServiceRegistry;
 use broker::shard::{METADATA_SHARD, ShardId};
 use broker::shard_requests::fetch_wakeups::FetchWakeups;
-use broker::shard_requests::fetch_watchers::FetchWatchers;
 use broker::shard_requests::remote_reads::RemoteReads;
 use broker::transport::reload_stores::TlsKeystoreReloader;
 use cluster::inter_broker::controller_client::allocate_producer_ids::KraftProducerIdBlocks;
@@ -60,7 +59,6 @@ pub fn of_shard(
         .with(ProducerIdManager::default())
         .with(KraftRequestForwarder::default())
         .with(PendingAutoTopicCreations::default())
-        .with(FetchWatchers::default())
         .with(RemoteReads::default())
         // On the metadata shard.
         .with(is_metadata_shard.then(|| AlterPartitionManager::new(notifier)))

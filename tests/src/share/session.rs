@@ -30,6 +30,8 @@ pub type Acquired = (i64, i64, i16);
 pub struct Fetch<'a> {
     /// How long the leader waits for a record.
     pub wait_ms: i32,
+    /// For how many bytes it waits.
+    pub bytes_min: i32,
     /// With 0 the request asks for no bytes either.
     pub records_max: i32,
     /// Whether that limit also holds inside a batch.
@@ -44,6 +46,7 @@ impl Fetch<'_> {
     /// Asks for the records that are available, with a short wait.
     pub const ANY: Fetch<'static> = Fetch {
         wait_ms: 100,
+        bytes_min: 1,
         records_max: 500,
         is_strict: false,
         forgets: false,
@@ -71,6 +74,8 @@ pub struct ShareSession {
     pub connection: Connection,
     /// The partition of the next request.
     pub partition: SharePartition,
+    /// Whether a fetch names the partition only if it has acknowledgements, as real clients do in an open session.
+    pub is_incremental: bool,
     /// The epoch of the next request.
     pub epoch: i32,
     /// The version of both APIs.
@@ -84,6 +89,7 @@ impl ShareSession {
         ShareSession {
             connection,
             partition: partition.clone(),
+            is_incremental: false,
             epoch: 0,
             version: 2,
             member: member.into(),
@@ -122,12 +128,12 @@ impl ShareSession {
     }
 
     pub(super) fn try_fetch(&mut self, fetch: Fetch<'_>) -> io::Result<Outcome> {
-        let bytes_min = fetch.records_max.min(1);
+        let wants_bytes = fetch.records_max.min(1);
         let body = self
             .head()
             .i32(fetch.wait_ms)
-            .i32(bytes_min)
-            .i32(bytes_min << 20);
+            .i32(wants_bytes * fetch.bytes_min)
+            .i32(wants_bytes << 20);
         let mut body = body.i32(fetch.records_max).i32(fetch.records_max);
         if self.version >= 2 {
             body = body
@@ -136,6 +142,7 @@ impl ShareSession {
         }
         let body = match fetch.forgets {
             true => self.partition.by_id(body.count(0)).tags(),
+            false if self.is_incremental && fetch.acks.is_empty() => body.count(0).count(0),
             false => self.topics(body, fetch.acks).count(0),
         };
         self.ask(SHARE_FETCH, &body, |response, outcome| {

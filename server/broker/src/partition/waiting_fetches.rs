@@ -12,7 +12,7 @@ use super::fetch_watcher::FetchWatcher;
 #[derive(Default)]
 pub(super) struct WaitingFetches {
     sessions: Vec<Subscription>,
-    /// They wait for committed records.
+    /// They wait for committed records, and are woken by all other changes.
     watchers: Vec<Rc<FetchWatcher>>,
 }
 
@@ -78,13 +78,13 @@ impl WaitingFetches {
 
     /// Lets all fetches read again.
     pub(super) fn wake_all(&mut self) {
-        self.watchers.drain(..).for_each(|it| it.wake());
         self.mark_changed();
         self.sessions.iter().for_each(|it| it.changes.wake());
     }
 
-    /// Marks the partition in all sessions, but wakes none.
+    /// Marks the partition in all sessions, but wakes none of their fetches.
     pub(super) fn mark_changed(&self) {
+        self.watchers.iter().for_each(|it| it.wake());
         self.sessions.iter().for_each(Subscription::mark);
     }
 

@@ -60,7 +60,7 @@ impl Shard {
     }
 
     /// Changes when routes that were returned earlier may be wrong.
-    pub(crate) fn routes_version(&self) -> u64 {
+    pub fn routes_version(&self) -> u64 {
         self.routes.borrow().version
     }
 

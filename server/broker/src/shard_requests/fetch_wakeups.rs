@@ -1,4 +1,5 @@
-//! Wakes the fetches of one shard's connections that wait for more bytes or for their deadline.
+//! Wakes the waiting share fetches of one shard's connections, and ends their waits and those of searches in the store when
+//! the node stops.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -21,9 +22,8 @@ impl PerShardService for FetchWakeups {}
 /// A waiting fetch; it is removed on drop.
 pub struct FetchWakeup<'a> {
     waits: &'a FetchWakeups,
-    /// The number of the fetch, for a [`shard_requests::fetch_watchers::DelayedFetchId`].
+    /// For [`FetchWakeups::wake`].
     pub number: u64,
-    /// Notified when bytes have arrived.
     pub woken: Rc<LocalNotify>,
 }
 

@@ -1,8 +1,14 @@
 //! The share sessions of the node (KIP-932): the partitions that a member fetches, and the epoch of its next request.
 //!
 //! A session is named by group and member, so its requests may arrive on any shard. It ends with the connection that opened it.
+//!
+//! A fetch visits only the marked partitions of its session. Invariant: a visit to a partition without a mark would return neither
+//! records nor an error, and its share partition will mark it when that may have changed (`server/share/partition/wake`).
+//! Only a visit that finds nothing removes a mark, so a fetch that is dropped or has a full response loses none.
+//!
+//! A request marks the partitions that it names. It marks all if it adds one, or if it has another [`View`].
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -23,6 +29,30 @@ const TOTAL_PARTITIONS_MAX: usize = 1_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionId(u64);
 
+/// What a request's rights, the settings of its group and the owners of its partitions depend on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct View {
+    pub connection: Option<ConnectionId>,
+    pub shard: usize,
+    /// Of the metadata on that shard.
+    pub version: u64,
+}
+
+/// A fetch that waits: the shard of its connection, and its number there.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Waiter {
+    pub shard: usize,
+    pub number: u64,
+}
+
+/// What a fetch has to visit.
+pub struct Marked {
+    /// The first may use up the response, so each is the first in turn.
+    pub partitions: Vec<TopicIdPartition>,
+    /// For [`Session::wait`].
+    pub wakes: u64,
+}
+
 #[derive(Default)]
 pub struct ShareSessions {
     /// By group and member.
@@ -42,10 +72,30 @@ pub struct Session {
     pub member: Arc<str>,
     is_closed: AtomicBool,
     generation: AtomicU64,
-    /// In the order of the next fetch.
-    partitions: Mutex<Vec<TopicIdPartition>>,
+    partitions: Mutex<Partitions>,
+    waiting: Mutex<Waiting>,
     /// Counts the partitions of all sessions.
     total: Arc<AtomicUsize>,
+}
+
+#[derive(Default)]
+struct Partitions {
+    /// A partition that is added gets a higher place than all others.
+    places: HashMap<TopicIdPartition, u64>,
+    next_place: u64,
+    /// By their places.
+    marked: BTreeMap<u64, TopicIdPartition>,
+    /// The place at which the present request begins.
+    first: u64,
+    /// That of the present request.
+    view: Option<View>,
+}
+
+#[derive(Default)]
+struct Waiting {
+    fetches: Vec<Waiter>,
+    /// The calls of [`Session::wake`].
+    wakes: u64,
 }
 
 impl ShareSessions {
@@ -70,6 +120,7 @@ impl ShareSessions {
                 is_closed: AtomicBool::new(false),
                 generation: AtomicU64::new(0),
                 partitions: Mutex::default(),
+                waiting: Mutex::default(),
                 total: self.partitions.clone(),
             }),
         };
@@ -126,36 +177,95 @@ impl Session {
         self.generation.load(Relaxed)
     }
 
-    /// Adds and removes partitions, and returns all. Each is the first in turn, since the first may use up the response.
+    /// Begins a request: adds, removes and marks partitions, and returns the number of all.
     /// After an error the caller closes the session.
     pub fn update(
         &self,
-        named: impl Iterator<Item = TopicIdPartition> + Clone,
+        named: impl Iterator<Item = TopicIdPartition>,
         forgotten: &HashSet<TopicIdPartition>,
-    ) -> Result<Vec<TopicIdPartition>, ErrorCode> {
-        let mut new: HashSet<_> = named.clone().filter(|it| !forgotten.contains(it)).collect();
-        let mut partitions = locked(&self.partitions);
-        let before = partitions.len();
-        partitions.rotate_left(before.min(1));
-        partitions.retain(|it| new.remove(it) || !forgotten.contains(it));
-        if !new.is_empty() {
+        view: View,
+    ) -> Result<usize, ErrorCode> {
+        let all = &mut *locked(&self.partitions);
+        let (before, next_place) = (all.places.len(), all.next_place);
+        for key in forgotten {
+            if let Some(place) = all.places.remove(key) {
+                all.marked.remove(&place);
+            }
+        }
+        for key in named.filter(|it| !forgotten.contains(it)) {
+            let place = all.places.entry(key).or_insert_with(|| {
+                all.next_place += 1;
+                all.next_place
+            });
+            all.marked.insert(*place, key);
+        }
+        let has_new = all.next_place > next_place;
+        if has_new {
             self.generation.fetch_add(1, Relaxed);
         }
-        partitions.extend(named.filter(|it| new.remove(it)));
-        if partitions.len() != before {
-            self.total
-                .fetch_add(partitions.len().wrapping_sub(before), Relaxed);
-            if partitions.len() > PARTITIONS_MAX || self.total.load(Relaxed) > TOTAL_PARTITIONS_MAX
-            {
+        if all.view.replace(view) != Some(view) || has_new {
+            all.marked = all.places.iter().map(|(key, at)| (*at, *key)).collect();
+        }
+        let mut in_turn = all.marked.range(all.first + 1..).chain(&all.marked);
+        all.first = in_turn.next().map_or(all.first, |(place, _)| *place);
+        let count = all.places.len();
+        if count != before {
+            all.places.shrink_to(2 * count);
+            self.total.fetch_add(count.wrapping_sub(before), Relaxed);
+            if count > PARTITIONS_MAX || self.total.load(Relaxed) > TOTAL_PARTITIONS_MAX {
                 return Err(ErrorCode::ShareSessionLimitReached);
             }
         }
-        Ok(partitions.clone())
+        Ok(count)
+    }
+
+    pub fn marked(&self) -> Marked {
+        // Read first, since a mark precedes its wake-up.
+        let wakes = locked(&self.waiting).wakes;
+        let Partitions { marked, first, .. } = &*locked(&self.partitions);
+        let in_turn = marked.range(*first..).chain(marked.range(..*first));
+        Marked {
+            partitions: in_turn.map(|(_, key)| *key).collect(),
+            wakes,
+        }
+    }
+
+    /// Returns false if the session does not have the partition.
+    pub fn mark(&self, key: TopicIdPartition) -> bool {
+        let Partitions { places, marked, .. } = &mut *locked(&self.partitions);
+        let place = places.get(&key);
+        place.map(|it| marked.insert(*it, key)).is_some()
+    }
+
+    pub fn unmark(&self, key: TopicIdPartition) {
+        let Partitions { places, marked, .. } = &mut *locked(&self.partitions);
+        if let Some(place) = places.get(&key) {
+            marked.remove(place);
+        }
+    }
+
+    /// Adds a fetch that waits, unless the session was woken after it had got `wakes` from [`Session::marked`].
+    pub fn wait(&self, fetch: Waiter, wakes: u64) -> bool {
+        let mut waiting = locked(&self.waiting);
+        let may_wait = waiting.wakes == wakes;
+        waiting.fetches.extend(may_wait.then_some(fetch));
+        may_wait
+    }
+
+    pub fn end_wait(&self, fetch: Waiter) {
+        locked(&self.waiting).fetches.retain(|it| *it != fetch);
+    }
+
+    /// Returns the fetches that the caller must wake. One that is still visiting partitions will not begin to wait.
+    pub fn wake(&self) -> Vec<Waiter> {
+        let mut waiting = locked(&self.waiting);
+        waiting.wakes += 1;
+        std::mem::take(&mut waiting.fetches)
     }
 
     fn clear(&self) {
         let partitions = std::mem::take(&mut *locked(&self.partitions));
-        self.total.fetch_sub(partitions.len(), Relaxed);
+        self.total.fetch_sub(partitions.places.len(), Relaxed);
     }
 }
 
@@ -167,4 +277,74 @@ impl Drop for Session {
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("lock poisoned")
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::ids::{PartitionIndex, Uuid};
+
+    use super::*;
+
+    const VIEW: View = View {
+        connection: None,
+        shard: 0,
+        version: 0,
+    };
+
+    fn key(index: i32) -> TopicIdPartition {
+        TopicIdPartition::new(Uuid([1; 16]), PartitionIndex(index))
+    }
+
+    /// Returns the partitions that the request visits.
+    fn request(session: &Session, named: &[i32], view: View) -> Vec<i32> {
+        let named = named.iter().copied().map(key);
+        session.update(named, &HashSet::new(), view).unwrap();
+        Vec::from_iter(session.marked().partitions.iter().map(|it| it.partition.0))
+    }
+
+    /// The partitions 0 to 3, without marks.
+    fn idle() -> Arc<Session> {
+        let session = ShareSessions::default().open(["g", "m"], None, 1).unwrap();
+        assert_eq!(request(&session, &[0, 1, 2, 3], VIEW), [0, 1, 2, 3]);
+        (0..4).for_each(|it| session.unmark(key(it)));
+        session
+    }
+
+    #[test]
+    fn each_marked_partition_is_the_first_in_turn() {
+        let session = idle();
+        assert!(request(&session, &[], VIEW).is_empty());
+        assert!(session.mark(key(0)) && session.mark(key(3)) && !session.mark(key(4)));
+        assert_eq!(request(&session, &[2], VIEW), [2, 3, 0]);
+        assert_eq!(request(&session, &[], VIEW), [3, 0, 2]);
+        assert_eq!(request(&session, &[], VIEW), [0, 2, 3]);
+    }
+
+    #[test]
+    fn another_view_or_a_new_partition_marks_all() {
+        let connection = Some(ConnectionId(1));
+        for view in [
+            View { connection, ..VIEW },
+            View { shard: 1, ..VIEW },
+            View { version: 1, ..VIEW },
+        ] {
+            assert_eq!(request(&idle(), &[], view), [1, 2, 3, 0]);
+        }
+        assert_eq!(request(&idle(), &[4], VIEW), [1, 2, 3, 4, 0]);
+    }
+
+    #[test]
+    fn a_wake_up_during_a_visit_prevents_the_wait() {
+        let (session, fetch) = (
+            idle(),
+            Waiter {
+                shard: 0,
+                number: 7,
+            },
+        );
+        let wakes = session.marked().wakes;
+        assert!(session.wake().is_empty() && !session.wait(fetch, wakes));
+        assert!(session.wait(fetch, session.marked().wakes));
+        assert!(session.wake() == [fetch] && session.wake().is_empty());
+    }
 }

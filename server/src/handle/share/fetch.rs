@@ -1,9 +1,11 @@
-//! ShareFetch: updates the share session, stores the acknowledgements, and then acquires records. It waits and sends as Fetch does.
+//! ShareFetch: updates the share session, stores the acknowledgements, and then acquires records from the partitions that are
+//! marked in the session. If they have none, it waits until a share partition wakes the session.
 //!
 //! A client beyond its quota waits before records are locked for it.
 
 mod response;
 
+use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,29 +13,35 @@ use std::time::{Duration, Instant};
 use broker::authorizer::RequestAuthorizer;
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::shard::{Shard, ShardId};
-use broker::shard_requests::delayed_fetch::{Next, WatchGuard, read_until_enough};
 use broker::shard_requests::fetch_records::FirstBatch;
-use broker::shard_requests::fetch_watchers::WakeAfter;
+use broker::shard_requests::fetch_wakeups::{FetchWakeup, FetchWakeups};
 use coordinator::share::state::Refusal;
 use coordinator::share::window::{Demand, Mode, parse_acks};
 use node::TopicIdPartition;
-use node::state::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Session};
+use node::metrics::requests::DelayedFetchTime;
+use node::state::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Marked, Session, View, Waiter};
 use protocol::error::ErrorCode;
 use protocol::messages::share_fetch::{ShareFetchRequest, ShareFetchResponse};
 
 use super::{Call, Named, ack_types, invalid};
-use crate::share::acquire::{Acquire, Budget, Fetched};
+use crate::share::acquire::{Acquire, Budget};
 use crate::share::{Settings, close_sessions};
 use response::Response;
 
 /// A fetch whose session is open.
-struct Fetch {
+struct Fetch<'a> {
+    call: &'a Call<'a>,
     session: Arc<Session>,
     generation: u64,
     settings: Settings,
     budget: Budget,
     min_bytes: u64,
     deadline: Instant,
+    /// Whether the client may read a partition, for those that it was checked for.
+    checked: HashMap<TopicIdPartition, bool>,
+    /// The number of those that it may not read.
+    refused: usize,
+    response: Response<'a>,
 }
 
 pub async fn handle(
@@ -58,10 +66,10 @@ pub async fn handle(
     if refusal.code == ErrorCode::ShareSessionLimitReached {
         refusal.message = Some("The broker has group.share.max.share.sessions sessions, or they have too many partitions.".into());
         // Clients try again at once.
-        read_until_enough(&shard, &request, Some(deadline), async |id| {
-            id.map_or(Next::Respond(()), |_| Next::Wait)
-        })
-        .await;
+        let wakeups = shard.service::<FetchWakeups>();
+        if wakeups.may_wait() {
+            sleep(&request, &wakeups.register(), deadline).await;
+        }
     }
     refuse(&call, &body.group_id.unwrap_or_default(), refusal)
 }
@@ -90,8 +98,13 @@ async fn serve<'a>(
             .iter()
             .map(|it| TopicIdPartition::new(topic.topic_id, (*it).into()))
     });
-    let mut partitions = session
-        .update(named.iter().map(|it| it.0), &forgotten.collect())
+    let view = View {
+        connection: call.request.share_connection,
+        shard: shard.id.0,
+        version: shard.routes_version(),
+    };
+    let partitions = session
+        .update(named.iter().map(|it| it.0), &forgotten.collect(), view)
         .inspect_err(|_| close_sessions(shard, |it, _| Arc::ptr_eq(it, &session)))?;
     let (settings, generation) = (Settings::of(shard, &session.group), session.generation());
     let mut response = Response::new(call, settings.rules.lock_ms);
@@ -105,12 +118,6 @@ async fn serve<'a>(
     if epoch == FINAL_EPOCH || body.is_renew_ack {
         return Ok(response);
     }
-    // These errors do not end the wait for other partitions, since the client may keep them in its session.
-    partitions.retain(|key| {
-        call.check_partition(*key)
-            .map_err(|it| response.add_fetched((*key, Err(it.into()))))
-            .is_ok()
-    });
     let bytes = (body.max_bytes.max(0) as usize)
         .min(shard.config.fetch_max_bytes)
         .min(call.request.quotas.fetch_bytes_max());
@@ -119,7 +126,8 @@ async fn serve<'a>(
         records_max: body.max_records.into(),
         mode,
     };
-    let fetch = Fetch {
+    let mut fetch = Fetch {
+        call,
         session,
         generation,
         settings,
@@ -130,11 +138,12 @@ async fn serve<'a>(
         },
         min_bytes: (body.min_bytes.max(0) as u64).min(bytes as u64),
         deadline,
+        checked: HashMap::new(),
+        refused: 0,
+        response,
     };
-    for fetched in fetch.acquire(call, &partitions).await {
-        response.add_fetched(fetched);
-    }
-    Ok(response)
+    fetch.run(partitions).await;
+    Ok(fetch.response)
 }
 
 /// Checks the request as a whole, and counts it in its session.
@@ -204,54 +213,102 @@ fn named(body: &ShareFetchRequest<'_>) -> Vec<Named> {
     }))
 }
 
-impl Fetch {
-    /// Asks the shards in turn until the response is full, and waits while none has anything.
-    async fn acquire(mut self, call: &Call<'_>, partitions: &[TopicIdPartition]) -> Vec<Fetched> {
-        let (shard, mut watching) = (call.shard, WatchGuard::new(call.shard));
-        let may_wait = !partitions.is_empty() && !self.budget.is_spent();
-        read_until_enough(
-            shard,
-            call.request,
-            may_wait.then_some(self.deadline),
-            async |id| {
-                // A member that has opened its session again no longer reads this response.
-                if self.session.is_closed() || self.session.generation() != self.generation {
-                    return Next::Respond(Vec::new());
-                }
-                if let Some(from) = call.request.quotas.acquires_from(ring::timer::now()) {
-                    return id.map_or(Next::Respond(Vec::new()), |_| Next::WaitUntil(from));
-                }
-                let (owners, mut all) = (by_owner(shard, partitions), Vec::new());
-                let bytes = self.min_bytes.div_ceil(owners.len().max(1) as u64);
-                for (owner, partitions) in owners {
-                    if self.budget.is_spent() {
-                        break;
-                    }
-                    let id = id
-                        .filter(|_| all.is_empty())
-                        .inspect(|id| watching.add(owner, *id));
-                    let acquire = Acquire {
-                        session: self.session.clone(),
-                        settings: self.settings,
-                        partitions,
-                        budget: self.budget.clone(),
-                        watch: id.map(|fetch| WakeAfter { fetch, bytes }),
-                    };
-                    let (fetched, budget) = shard.send_request(owner, acquire).await;
-                    if id.is_some() && !fetched.is_empty() {
-                        watching.remove(owner);
-                    }
-                    all.extend(fetched);
-                    self.budget = budget;
-                }
-                match id.is_some() && all.is_empty() {
-                    true => Next::Wait,
-                    false => Next::Respond(all),
-                }
-            },
-        )
-        .await
+impl Fetch<'_> {
+    /// Visits the marked ones of the session's `partitions`, and waits while none has anything.
+    async fn run(&mut self, partitions: usize) {
+        let (shard, request) = (self.call.shard, self.call.request);
+        let (wakeups, mut marked) = (shard.service::<FetchWakeups>(), self.marked());
+        // The errors so far do not end the wait for other partitions, since the client may keep them in its session.
+        let refused = self.refused;
+        // A member that has opened its session again no longer reads this response.
+        while !self.session.is_closed() && self.session.generation() == self.generation {
+            let now = ring::timer::now();
+            let may_wait = now < self.deadline
+                && wakeups.may_wait()
+                && !self.budget.is_spent()
+                && refused < partitions
+                && refused == self.refused;
+            let throttled_until = request.quotas.acquires_from(now);
+            let min_bytes = if may_wait { self.min_bytes } else { 0 };
+            let has_results =
+                throttled_until.is_none() && self.acquire(&marked.partitions, min_bytes).await;
+            if has_results || !may_wait || !wakeups.may_wait() {
+                return;
+            }
+            let wakeup = wakeups.register();
+            match throttled_until {
+                Some(until) => sleep(request, &wakeup, until.min(self.deadline)).await,
+                None => self.wait(&wakeup, marked.wakes).await,
+            }
+            marked = self.marked();
+        }
     }
+
+    /// The marked partitions that the client may read. The others get their errors, and keep their marks.
+    fn marked(&mut self) -> Marked {
+        let mut marked = self.session.marked();
+        marked.partitions.retain(|&key| {
+            *self.checked.entry(key).or_insert_with(|| {
+                let result = self.call.check_partition(key);
+                if let Err(error) = result {
+                    self.response.add_fetched((key, Err(error.into())));
+                    self.refused += 1;
+                }
+                result.is_ok()
+            })
+        });
+        marked
+    }
+
+    /// Asks the shards in turn until the response is full. Returns whether one had records or an error.
+    async fn acquire(&mut self, partitions: &[TopicIdPartition], min_bytes: u64) -> bool {
+        let (owners, mut has_results) = (by_owner(self.call.shard, partitions), false);
+        let share = min_bytes.div_ceil(owners.len().max(1) as u64);
+        for (owner, partitions) in owners {
+            if self.budget.is_spent() {
+                break;
+            }
+            let acquire = Acquire {
+                session: self.session.clone(),
+                settings: self.settings,
+                partitions,
+                budget: self.budget.clone(),
+                min_bytes: if has_results { 0 } else { share },
+            };
+            let (fetched, budget) = self.call.shard.send_request(owner, acquire).await;
+            self.budget = budget;
+            has_results |= !fetched.is_empty();
+            (fetched.into_iter()).for_each(|it| self.response.add_fetched(it));
+        }
+        has_results
+    }
+
+    /// Waits until the deadline, or until the session is woken after the first `wakes` times.
+    async fn wait(&self, wakeup: &FetchWakeup<'_>, wakes: u64) {
+        let waiter = Waiter {
+            shard: self.call.shard.id.0,
+            number: wakeup.number,
+        };
+        if self.session.wait(waiter, wakes) {
+            let _end = EndWait(&self.session, waiter);
+            sleep(self.call.request, wakeup, self.deadline).await;
+        }
+    }
+}
+
+/// Removes a fetch from its session, also if it is dropped with its connection.
+struct EndWait<'a>(&'a Session, Waiter);
+
+impl Drop for EndWait<'_> {
+    fn drop(&mut self) {
+        self.0.end_wait(self.1);
+    }
+}
+
+async fn sleep(request: &ApiRequest, wakeup: &FetchWakeup<'_>, until: Instant) {
+    let time = DelayedFetchTime::begin();
+    ring::event::first_of(wakeup.woken.wait(), ring::timer::sleep_until(until)).await;
+    request.metrics.on_fetch_waited(time.end());
 }
 
 /// The shards in the order of their first partitions.

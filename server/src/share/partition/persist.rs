@@ -81,7 +81,7 @@ impl SharePartition {
             // Fetches wait for a coordinator, since its errors are fatal to Java's consumer.
             if !self.is_retriable(&refusal) {
                 self.writes.load_error.set(Some(for_client(refusal)));
-                self.waiting.wake_all();
+                self.wake_all();
                 return ring::timer::sleep(BACKOFF).await;
             }
             ring::timer::sleep(BACKOFF).await;
@@ -222,7 +222,7 @@ impl SharePartition {
 
     fn on_verified(&self, number: u64) {
         self.writes.verified.set(number);
-        self.waiting.wake_unverified();
+        self.wake_unverified();
     }
 
     /// A standalone node has no leader to fence, and its epochs may be lower than those of the cluster that it has left.

@@ -1,13 +1,31 @@
-//! Expires locks, and wakes the fetches that wait at a share partition.
+//! Expires locks, marks the partition in the sessions of its members, and wakes their fetches.
 //!
-//! They are woken one at a time, the oldest first, since the first usually takes all new records.
+//! Invariant: a session that has no mark for the partition is in `unmarked`, and a visit would return nothing to it.
+//! These can change that:
+//!
+//! | cause | what marks the sessions |
+//! |---|---|
+//! | committed records, a new log start, a new leader epoch, a failed log | the watcher of the log |
+//! | released or expired locks, room in the window, a write that succeeds again, the end of a download | the task, after `changed` or a lock's deadline |
+//! | loaded or verified state | [`SharePartition::wake_unverified`] |
+//! | state that cannot be loaded or is fenced, the end of the leadership | [`SharePartition::wake_all`] |
+//! | the settings in another request | [`SharePartition::configure`] |
+//! | metadata, ACLs, the group's settings | the session's next request (`node/state/share_sessions`) |
+//!
+//! All sessions are marked together, so that any new fetch finds the records. Those that wait are woken one at a time, the oldest
+//! first, since the first usually takes all new records.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker::partition::fetch_watcher::FetchWatcher;
+use broker::shard::{Shard, ShardId};
+use broker::shard_requests::fetch_wakeups::FetchWakeups;
+use node::TopicIdPartition;
+use node::state::share_sessions::{Session, Waiter};
 use protocol::ids::Offset;
 use ring::event::{LocalNotify, first_of};
 
@@ -19,48 +37,82 @@ const READ_WITHIN: Duration = Duration::from_millis(2);
 /// A window that stays full for this long is logged.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
 
+type Sessions = RefCell<VecDeque<Arc<Session>>>;
+
 #[derive(Default)]
 pub struct Waiting {
-    fetches: RefCell<VecDeque<Rc<FetchWatcher>>>,
-    /// Those of members that are not admitted yet.
-    unverified: RefCell<VecDeque<Rc<FetchWatcher>>>,
+    /// Each is also in one of the next two lists.
+    unmarked: Sessions,
+    /// The sessions whose last visit has found nothing, in the order in which they are woken.
+    queue: Sessions,
+    /// The same for members that are not admitted yet.
+    unverified: Sessions,
     /// The start of the window when it was last full, and since when.
     full: Cell<Option<(Offset, Instant)>>,
     /// Until when the read of a woken fetch is awaited.
     pub read_by: Cell<Option<Instant>>,
-    /// Notifies `changed` of the next committed records.
+    /// Waits for the next change of the log.
     log: RefCell<Option<Rc<FetchWatcher>>>,
     pub changed: Rc<LocalNotify>,
 }
 
 impl Waiting {
-    pub fn wake_unverified(&self) {
-        self.unverified.take().iter().for_each(|it| it.wake());
+    pub fn mark_all(&self, key: TopicIdPartition) {
+        for session in self.unmarked.borrow_mut().drain(..) {
+            session.mark(key);
+        }
     }
 
-    pub fn wake_all(&self) {
-        self.wake_unverified();
-        self.fetches
-            .take()
-            .iter()
-            .chain(&self.log.take())
-            .for_each(|it| it.wake());
+    pub fn remove_closed(&self) {
+        for list in [&self.unmarked, &self.queue, &self.unverified] {
+            list.borrow_mut().retain(|it| !it.is_closed());
+        }
     }
 }
 
 impl SharePartition {
-    /// Wakes a fetch when there are records for it.
-    pub fn watch(&self, member: &str, watcher: Rc<FetchWatcher>) {
+    /// Ends a visit that has found nothing. The session is marked and woken when there is something for it.
+    pub fn wait_for_records(&self, session: &Arc<Session>) {
         if self.has_ended.get() {
-            return watcher.wake();
+            self.wake(session);
+            return;
         }
-        let mut fetches = match self.admits(member) {
-            true => self.waiting.fetches.borrow_mut(),
-            false => self.waiting.unverified.borrow_mut(),
-        };
-        fetches.retain(|it| !it.is_over());
-        fetches.push_back(watcher);
+        if session.is_closed() {
+            return;
+        }
+        // The records may have arrived during the visit, or have been too large for the rest of the response.
+        if self.readable() == Ok(None) {
+            session.unmark(self.partition.key);
+            move_to_end(&self.waiting.unmarked, session);
+            self.watch_log();
+        }
+        match self.admits(&session.member) {
+            true => move_to_end(&self.waiting.queue, session),
+            false => move_to_end(&self.waiting.unverified, session),
+        }
         self.waiting.changed.notify();
+    }
+
+    /// Ends a visit that has found less than `MinBytes`. The partition keeps its mark, and its new bytes count for `watcher`.
+    pub fn wait_for_bytes(&self, session: &Session, watcher: &Rc<FetchWatcher>) {
+        if let Some(member) = self.members.borrow_mut().get_mut(&session.member) {
+            let earlier = member.more_bytes.replace(watcher.clone());
+            earlier.inspect(|it| it.cancel());
+            self.partition.watch(watcher.clone());
+        }
+    }
+
+    pub(super) fn wake_unverified(&self) {
+        for session in self.waiting.unverified.take() {
+            self.wake(&session);
+        }
+    }
+
+    pub(super) fn wake_all(&self) {
+        self.waiting.log.take().inspect(|it| it.wake());
+        for member in self.members.borrow().values() {
+            self.wake(&member.session);
+        }
     }
 
     pub(super) async fn wake_fetches(&self) {
@@ -72,55 +124,61 @@ impl SharePartition {
             let expiry = expiry
                 .flatten()
                 .map(|it| self.began + Duration::from_millis(it.0 as u64));
-            let read_by = self
-                .waiting
-                .read_by
-                .get()
-                .filter(|it| *it > ring::timer::now());
-            let read_by = read_by.or_else(|| self.wake_next());
-            self.waiting.read_by.set(read_by);
+            let due = self.wake_next();
             let changed = self.waiting.changed.wait();
-            match expiry.into_iter().chain(read_by).min() {
+            match expiry.into_iter().chain(due).min() {
                 Some(until) => _ = first_of(changed, ring::timer::sleep_until(until)).await,
                 None => changed.await,
             }
         }
     }
 
-    /// Returns until when the fetch is expected to read, if one is woken.
+    /// Returns when it must be called again, even without a change.
     fn wake_next(&self) -> Option<Instant> {
-        let mut fetches = self.waiting.fetches.borrow_mut();
-        while fetches.front()?.is_over() {
-            fetches.pop_front();
+        let (waiting, now) = (&self.waiting, ring::timer::now());
+        waiting.queue.borrow().front()?;
+        if self.readable() == Ok(None) {
+            self.watch_log();
+            return self.log_if_stalled();
         }
-        if self.readable() != Ok(None) {
-            fetches.pop_front()?.wake();
-            return Some(ring::timer::now() + READ_WITHIN);
+        waiting.mark_all(self.partition.key);
+        if waiting.read_by.get().is_none_or(|it| it <= now) {
+            let mut queue = waiting.queue.borrow_mut();
+            while !self.wake(&*queue.pop_front()?) {}
+            waiting.read_by.set(Some(now + READ_WITHIN));
         }
-        self.log_if_stalled();
-        let mut log = self.waiting.log.borrow_mut();
-        if log.as_ref().is_none_or(|it| it.is_over()) {
-            let changed = self.waiting.changed.clone();
-            self.partition.watch(
-                log.insert(FetchWatcher::new(1, move || changed.notify()))
-                    .clone(),
-            );
-        }
-        None
+        waiting.read_by.get()
     }
 
-    fn log_if_stalled(&self) {
+    /// Marks the partition in a session. Returns whether a fetch has waited for it.
+    fn wake(&self, session: &Session) -> bool {
+        session.mark(self.partition.key) && wake_session(&self.shard, session)
+    }
+
+    fn watch_log(&self) {
+        let mut log = self.waiting.log.borrow_mut();
+        if log.as_ref().is_none_or(|it| it.is_over()) {
+            let (waiting, key) = (self.waiting.clone(), self.partition.key);
+            // The marks precede the response to the producer.
+            let watcher = FetchWatcher::new(0, move || {
+                waiting.mark_all(key);
+                waiting.changed.notify();
+            });
+            self.partition.watch(log.insert(watcher).clone());
+        }
+    }
+
+    /// Returns when a full window is to be logged next.
+    fn log_if_stalled(&self) -> Option<Instant> {
         let full = self.change(|window| {
             window
                 .next_offset()
                 .is_none()
                 .then(|| window.offsets().start)
         });
-        let (Some(Some(start)), now) = (full, ring::timer::now()) else {
-            return;
-        };
+        let (start, now) = (full.flatten()?, ring::timer::now());
         match self.waiting.full.get().filter(|it| it.0 == start) {
-            Some((_, since)) if now < since + STALLED_AFTER => return,
+            Some((_, since)) if now < since + STALLED_AFTER => return Some(since + STALLED_AFTER),
             Some(_) => self.warn(
                 "a share group has reached share.partition.max.record.locks, and waits for its first unfinished record",
                 format_args!("offset {start}"),
@@ -128,5 +186,23 @@ impl SharePartition {
             None => {}
         }
         self.waiting.full.set(Some((start, now)));
+        Some(now + STALLED_AFTER)
     }
+}
+
+/// Lets the fetches of a session visit its marked partitions again. Returns whether one has waited.
+pub fn wake_session(shard: &Rc<Shard>, session: &Session) -> bool {
+    let fetches = session.wake();
+    for &Waiter { shard: id, number } in &fetches {
+        shard.post_to(ShardId(id), move |there| {
+            there.service::<FetchWakeups>().wake(number)
+        });
+    }
+    !fetches.is_empty()
+}
+
+fn move_to_end(list: &Sessions, session: &Arc<Session>) {
+    let mut list = list.borrow_mut();
+    list.retain(|it| !Arc::ptr_eq(it, session));
+    list.push_back(session.clone());
 }

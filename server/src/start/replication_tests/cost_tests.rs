@@ -2,6 +2,8 @@
 //!
 //! The client runs on the node's thread, but encodes and decodes outside the counted time.
 
+mod share_tests;
+
 use protocol::ids::{ProducerEpoch, ProducerId};
 use protocol::messages::fetch::{FetchRequest, FetchResponse, FetchTopic};
 use protocol::messages::produce::{
@@ -34,9 +36,13 @@ struct Client {
 
 impl Client {
     fn start() -> Client {
+        Client::of(TestNode::alone(MANY, &[("num.shards", "2")]))
+    }
+
+    fn of(node: impl Future<Output = TestNode>) -> Client {
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         let (node, stream) = runtime.block_on(async {
-            let node = TestNode::alone(MANY, &[("num.shards", "2")]).await;
+            let node = node.await;
             let port = endpoint_of(&node.shard, ONE).unwrap().port;
             (
                 node,
@@ -57,13 +63,14 @@ impl Client {
     fn call(&mut self, key: ApiKey, body: impl FnOnce(&mut WireEncoder)) -> (Cost, Bytes) {
         let mut encoder = WireEncoder::new();
         encoder.i32(0);
+        let version = VERSION.min(key.spec().version_max);
         let header = RequestHeader {
             request_api_key: key.code(),
-            request_api_version: VERSION,
+            request_api_version: version,
             ..Default::default()
         };
         header
-            .encode(&mut encoder, key.spec().request_header_version(VERSION))
+            .encode(&mut encoder, key.spec().request_header_version(version))
             .unwrap();
         body(&mut encoder);
         let size = encoder.len() as i32 - 4;
@@ -84,7 +91,7 @@ impl Client {
         let allocations =
             allocation_counter::measure(|| self.runtime.block_on(exchange)).count_total;
         let mut decoder = WireDecoder::new(&frames[0]);
-        ResponseHeader::decode(&mut decoder, key.spec().response_header_version(VERSION)).unwrap();
+        ResponseHeader::decode(&mut decoder, key.spec().response_header_version(version)).unwrap();
         let body = frames[0].slice(frames[0].len() - decoder.remaining()..);
         (Cost { allocations, tasks }, body)
     }

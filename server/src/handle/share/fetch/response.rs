@@ -19,7 +19,7 @@ use crate::share::acquire::Fetched;
 pub struct Response<'a> {
     call: &'a Call<'a>,
     lock_ms: i32,
-    topics: BTreeMap<Uuid, BTreeMap<PartitionIndex, PartitionData<'static>>>,
+    partitions: BTreeMap<(Uuid, PartitionIndex), PartitionData<'static>>,
     slices: Slices,
     leaders: Leaders,
 }
@@ -29,7 +29,7 @@ impl<'a> Response<'a> {
         Response {
             call,
             lock_ms,
-            topics: BTreeMap::new(),
+            partitions: BTreeMap::new(),
             slices: Slices::default(),
             leaders: Leaders::default(),
         }
@@ -37,8 +37,8 @@ impl<'a> Response<'a> {
 
     /// Adds a partition, unless the response has it.
     pub fn partition(&mut self, key: TopicIdPartition) -> &mut PartitionData<'static> {
-        let topic = self.topics.entry(key.topic_id).or_default();
-        topic.entry(key.partition).or_insert_with(|| PartitionData {
+        let entry = self.partitions.entry((key.topic_id, key.partition));
+        entry.or_insert_with(|| PartitionData {
             partition_index: key.partition.0,
             records: Some(self.slices.add(None)),
             ..Default::default()
@@ -81,13 +81,16 @@ impl<'a> Response<'a> {
     }
 
     pub fn send(mut self) -> RequestOutcome {
-        let topics =
-            self.topics
-                .into_iter()
-                .map(|(topic_id, partitions)| ShareFetchableTopicResponse {
+        let mut responses = Vec::<ShareFetchableTopicResponse<'_>>::new();
+        for ((topic_id, _), data) in self.partitions {
+            match responses.last_mut().filter(|it| it.topic_id == topic_id) {
+                Some(topic) => topic.partitions.push(data),
+                None => responses.push(ShareFetchableTopicResponse {
                     topic_id,
-                    partitions: partitions.into_values().collect(),
-                });
+                    partitions: vec![data],
+                }),
+            }
+        }
         let endpoints = self.leaders.0.into_values().map(|it| NodeEndpoint {
             node_id: it.id.0,
             host: it.host.into(),
@@ -96,7 +99,7 @@ impl<'a> Response<'a> {
         });
         let response = ShareFetchResponse {
             acquisition_lock_timeout_ms: self.lock_ms,
-            responses: topics.collect(),
+            responses,
             node_endpoints: endpoints.collect(),
             ..Default::default()
         };
