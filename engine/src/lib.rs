@@ -2,7 +2,7 @@
 //! leader epochs, producer states, recovery, and log directories.
 //!
 //! Knows nothing of the network, of replicas or of other partitions. A [`log::Log`] belongs to one
-//! core. Operations on files are either plans that own what they need (`PlannedLogWrite`, `ReadyOrPendingLogRead`, `PlannedLogFlush`,
+//! core. Operations on files are either plans that own what they need (`PlannedLogWrite`, `LogRead`, `PlannedLogFlush`,
 //! `ReadyOrPendingOffsetLookup`) and run on the core's ring, or blocking functions, named or documented as such,
 //! for start-up and `ring::offload`.
 //!
@@ -80,7 +80,7 @@ pub use read::offset_lookup::{ListOffsetsQuery, ReadyOrPendingOffsetLookup, Time
 pub use read::segment_offsets::SegmentListView;
 pub use read::slice_batches::SliceBatch;
 pub use read::tail::TailSlice;
-pub use read::{LogReadError, LogReadRange, PendingLogRead, ReadyOrPendingLogRead};
+pub use read::{LogRead, LogReadError, LogReadRange, PendingLogRead};
 pub use retention::{ExpiredSegmentRange, PlannedLogRetentionCheck, SegmentsPendingDeletion};
 pub use segment::open_files::set_open_segments_max;
 pub use segment::removal::DelayedFileRemoval;

@@ -2,14 +2,14 @@
 //!
 //! A [`Log`] is owned by one shard. It is `Send`, so that another thread can load it and
 //! `ring::offload` can borrow it. Operations on files are either plans that own what they need
-//! (`PlannedLogWrite`, `ReadyOrPendingLogRead`, `PlannedLogFlush`, `ReadyOrPendingOffsetLookup`) or documented as blocking. The steps of an append are
+//! (`PlannedLogWrite`, `LogRead`, `PlannedLogFlush`, `ReadyOrPendingOffsetLookup`) or documented as blocking. The steps of an append are
 //! in `check_batches_and_enqueue`, `assign_offsets_and_plan_write`, `write` and `finish`.
 //!
 //! Invariants: `log_start <= recovery_point <= log_end`; the active segment contains the end of the
 //! log; base offsets of segments increase; at most one write and one flush are in flight.
 
-use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::check_batches_and_enqueue::{AppendCheckOutcome, AppendQueue, QueuedAppend};
+use crate::append::in_flight::InFlightWrite;
 use crate::append::next_segment::NextSegment;
 use crate::append::write_rate::WriteRate;
 use crate::append::{AppendError, AppendRequest};
@@ -58,7 +58,7 @@ pub struct Log {
     pub(crate) producers: ProducerStateTable,
     pub(crate) snapshots: ProducerSnapshotFileOffsets,
     pub(crate) queue: AppendQueue,
-    pub(crate) in_flight: Option<Box<InFlightLogWriteState>>,
+    pub(crate) in_flight: Option<Box<InFlightWrite>>,
     pub(crate) write_rate: WriteRate,
     pub(crate) next_segment: Option<NextSegment>,
     pub(crate) flush: UnflushedLogFiles,

@@ -1,7 +1,7 @@
 //! Reads: find the slice of a segment's file for an offset.
 //!
 //! Reads near the end of the log, or where an earlier read ended, are served from memory
-//! ([`ReadyOrPendingLogRead::Ready`]). Otherwise the read becomes a plan that owns what it needs: the segment's
+//! ([`LogRead::Ready`]). Otherwise the read becomes a plan that owns what it needs: the segment's
 //! index returns a position before the batch, and a walk over headers finds the batch. The walk
 //! does not block while the pages are cached, and uses the ring otherwise. A read never returns
 //! more than one segment or records beyond the upper bound.
@@ -93,7 +93,7 @@ impl LogReadError {
 
 /// A read of a valid range: its slice is known already, or must be searched for in the file.
 #[derive(Debug)]
-pub enum ReadyOrPendingLogRead {
+pub enum LogRead {
     /// The slice was located without file access.
     Ready(LogSlice),
     /// Needs the file.
@@ -147,7 +147,7 @@ struct SegmentReadView {
 
 impl Log {
     /// Plans a read, or serves it from memory.
-    pub fn read(&self, from: LogReadRange) -> Result<ReadyOrPendingLogRead, LogReadError> {
+    pub fn read(&self, from: LogReadRange) -> Result<LogRead, LogReadError> {
         let (offset, log_start, log_end) = (from.offset, self.log_start, self.log_end);
         if offset < log_start || offset > log_end {
             return Err(LogReadError::OffsetOutOfRange {
@@ -170,17 +170,15 @@ impl Log {
         };
         if offset >= from.upper_bound {
             let file = self.segments.active.file.shared().clone();
-            return Ok(ReadyOrPendingLogRead::Ready(LogSlice::empty(file)));
+            return Ok(LogRead::Ready(LogSlice::empty(file)));
         }
         if let Some(slice) = self
             .read_recent(&from)
             .or_else(|| self.continue_read(&from))
         {
-            return Ok(ReadyOrPendingLogRead::Ready(slice));
+            return Ok(LogRead::Ready(slice));
         }
-        Ok(ReadyOrPendingLogRead::Pending(Box::new(
-            self.plan_read(from),
-        )))
+        Ok(LogRead::Pending(Box::new(self.plan_read(from))))
     }
 
     fn read_recent(&self, from: &LogReadRange) -> Option<LogSlice> {
@@ -277,7 +275,7 @@ impl Log {
     }
 }
 
-impl ReadyOrPendingLogRead {
+impl LogRead {
     /// Searches the segment's file for the first batch and returns the slice that starts there.
     pub async fn run(self) -> io::Result<LogSlice> {
         match self {

@@ -32,7 +32,7 @@ use std::time::Duration;
 use broker::partition::Partition;
 use broker::partition::result_collector::ResultCollector;
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::role_change_hooks::ReplicaRoleChangeListener;
 use broker::shard::services::PerShardService;
 use broker::shard_requests::split_by_shard::PartitionsByShard;
@@ -233,7 +233,7 @@ struct CoordinatorShardRequest<C: HostedCoordinatorStateMachine> {
 impl<C: HostedCoordinatorStateMachine> ShardRequest for CoordinatorShardRequest<C> {
     type Response = Vec<CoordinatorResult<C>>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let gather = ResultCollector::new(self.parts.len(), |responses| done.put(responses));
         for (slot, (key, request)) in self.parts.into_iter().enumerate() {
             match C::drivers(shard).of(&key) {

@@ -42,7 +42,7 @@ use config::ServerConfig;
 use node::SharedNodeState;
 use node::state::kraft_status::KraftBrokerStatus;
 use node::state::remote_logs::RemoteLogs;
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use ring::signal::TerminationSignal;
 use status::BrokerLifecycleState;
 use zk_mode::join_cluster::{JoinClusterError, OwnZkSessionAndRegistration};
@@ -174,7 +174,7 @@ async fn run_node(
         );
         std::future::pending().await
     };
-    let (FirstFinishedFutureOutput::A(result) | FirstFinishedFutureOutput::B(result)) =
+    let (First::A(result) | First::B(result)) =
         first_of(serving, await_reason_to_stop(shard)).await;
     stop::stop_node(shard, kraft.map(|it| it.log_copy), monitor).await;
     tracing::info!("[KafkaServer id={id}] shut down completed");
@@ -190,11 +190,11 @@ async fn await_reason_to_stop(shard: &Shard) -> Result<(), BrokerStartOrRunError
         }
     };
     let signal = match first_of(failed, ring::signal::terminated()).await {
-        FirstFinishedFutureOutput::A(reason) => {
+        First::A(reason) => {
             tracing::error!("shutting down: {reason}");
             return Err(BrokerStartOrRunError::Kraft(reason));
         }
-        FirstFinishedFutureOutput::B(signal) => signal,
+        First::B(signal) => signal,
     };
     match signal {
         Ok(TerminationSignal::Terminate) => tracing::info!("SIGTERM: shutting down"),

@@ -8,10 +8,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use broker::connection::registry::ConnectionRegistry;
-use broker::fetch::Fetches;
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
-use broker::shard_requests::fetch_wakeups::FetchWakeups;
+use broker::shard::messaging::{Responder, ShardRequest};
 use cluster::inter_broker::controller_client::controlled_shutdown;
 use cluster::kraft::lifecycle;
 use cluster::kraft::observer::SharedKraftMetadataLogCopy;
@@ -25,7 +23,7 @@ use node::state::kraft_status::KraftBrokerStatus;
 use node::state::metadata_mode::ZkBrokerStatus;
 use protocol::ids::{BrokerEpoch, Offset};
 use ring::DiskCallKind;
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use status::BrokerLifecycleState;
 
 use crate::coordination;
@@ -47,7 +45,7 @@ struct DrainConnectionsShardRequest;
 impl ShardRequest for DrainConnectionsShardRequest {
     type Response = ();
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<()>) {
         let shard = shard.clone();
         ring::spawn(async move {
             drain_shard(&shard).await;
@@ -60,8 +58,6 @@ async fn drain_shard(shard: &Rc<Shard>) {
     const REASON: &str = "the server is shutting down";
     let connections = ConnectionRegistry::of(shard);
     shard.stop();
-    shard.service::<FetchWakeups>().end();
-    Fetches::of(shard).end();
     coordination::end_all(shard);
     let deadline = ring::timer::now() + RESPONSE_WITHIN;
     while !connections.is_empty() && ring::timer::now() < deadline {
@@ -88,7 +84,7 @@ struct CloseLogsResult {
 impl ShardRequest for CloseLogsShardRequest {
     type Response = CloseLogsResult;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<CloseLogsResult>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<CloseLogsResult>) {
         let shard = shard.clone();
         ring::spawn(async move { done.put(stop_shard(&shard).await) });
     }
@@ -223,8 +219,7 @@ async fn leave_zk_cluster(shard: &Rc<Shard>, member: &ZkBrokerStatus) {
     }
     let handing_over = controlled_shutdown::hand_over(shard);
     if !zk_mode::migration::leave_quorum(shard).await
-        && let FirstFinishedFutureOutput::B(()) =
-            first_of(handing_over, zk_mode::wrong_zookeeper(shard)).await
+        && let First::B(()) = first_of(handing_over, zk_mode::wrong_zookeeper(shard)).await
     {
         tracing::warn!(
             "stopping without handing leaderships over, which needs the right ZooKeeper"

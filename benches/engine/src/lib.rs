@@ -14,9 +14,7 @@ use engine::append::{AppendOrigin, AppendRequest};
 use engine::config::LogConfig;
 use engine::directory::{LogDirectory, LogLoadOptions};
 use engine::log::Log;
-use engine::{
-    CompletedAppend, ListOffsetsQuery, LogReadRange, ReadyOrPendingLogRead, TopicPartition,
-};
+use engine::{CompletedAppend, ListOffsetsQuery, LogRead, LogReadRange, TopicPartition};
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs, Uuid};
 use tempfile::TempDir;
@@ -125,8 +123,8 @@ impl BenchLog {
             min_one_batch: true,
         });
         let slice = match read.expect("the offset is in the log") {
-            ReadyOrPendingLogRead::Ready(slice) => slice,
-            ReadyOrPendingLogRead::Pending(read) => read.run().await.expect("the file can be read"),
+            LogRead::Ready(slice) => slice,
+            LogRead::Pending(read) => read.run().await.expect("the file can be read"),
         };
         assert!(slice.len > 0);
         slice.position

@@ -8,7 +8,7 @@
 //! Invariants:
 //! - `start <= filled <= capacity`; all memory up to the capacity is initialised.
 //! - A pool keeps at most its limit of unused bytes. Bytes in use are counted, but not rejected: the
-//!   server checks [`pool`] and stops reading from sockets while it is over its limit. A [`BufferPoolAccountingGuard`]
+//!   server checks [`pool`] and stops reading from sockets while it is over its limit. A [`MemoryCharge`]
 //!   counts other memory held for a request.
 //! - In debug builds, returned memory is overwritten with [`POISON`], so that tests detect late
 //!   accesses by the kernel or a slice.
@@ -22,7 +22,7 @@ mod pool;
 mod tests;
 
 use pool::PooledBufferBlock;
-pub use pool::{BufferPoolAccountingGuard, BufferPoolCounters, POISON, pool};
+pub use pool::{BufferPoolCounters, MemoryCharge, POISON, pool};
 
 /// The sizes of pooled blocks. A buffer grows from one to the next, at most four-fold, so that an
 /// incomplete frame uses at most a small multiple of the bytes received.

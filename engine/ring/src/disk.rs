@@ -76,7 +76,7 @@ struct FileSystemThreadsAndWriteState {
 
 /// A write that counts for [`MountedFileSystem::stalled_for`] until it is dropped.
 #[derive(Debug)]
-pub struct DiskWriteStallTrackingGuard {
+pub struct PendingWrite {
     disk: MountedFileSystem,
     counters: &'static ThreadPendingWriteCounters,
 }
@@ -154,8 +154,8 @@ impl MountedFileSystem {
     }
 
     /// Counts a write that begins at `now`, with all its steps.
-    pub fn begin_write(self, now: Instant) -> DiskWriteStallTrackingGuard {
-        DiskWriteStallTrackingGuard {
+    pub fn begin_write(self, now: Instant) -> PendingWrite {
+        PendingWrite {
             disk: self,
             counters: self.0.writes.begin(self.milliseconds(now)),
         }
@@ -179,7 +179,7 @@ impl MountedFileSystem {
     }
 }
 
-impl Drop for DiskWriteStallTrackingGuard {
+impl Drop for PendingWrite {
     fn drop(&mut self) {
         let now = with_core_if_any(|core| core.now.get()).unwrap_or_else(Instant::now);
         self.counters.end(self.disk.milliseconds(now));

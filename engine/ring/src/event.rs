@@ -172,24 +172,21 @@ impl<T> Future for OneshotReceiver<T> {
 
 /// Waits for two futures and returns the output of the one that is finished first; the other is
 /// dropped. If both are finished, the first argument wins.
-pub async fn first_of<A: Future, B: Future>(
-    a: A,
-    b: B,
-) -> FirstFinishedFutureOutput<A::Output, B::Output> {
+pub async fn first_of<A: Future, B: Future>(a: A, b: B) -> First<A::Output, B::Output> {
     let mut a = std::pin::pin!(a);
     let mut b = std::pin::pin!(b);
     poll_fn(|cx| {
         if let Poll::Ready(output) = a.as_mut().poll(cx) {
-            return Poll::Ready(FirstFinishedFutureOutput::A(output));
+            return Poll::Ready(First::A(output));
         }
-        b.as_mut().poll(cx).map(FirstFinishedFutureOutput::B)
+        b.as_mut().poll(cx).map(First::B)
     })
     .await
 }
 
 /// Which future of [`first_of`] finished first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FirstFinishedFutureOutput<A, B> {
+pub enum First<A, B> {
     /// Output of the first future.
     A(A),
     /// Output of the second future.

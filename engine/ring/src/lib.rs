@@ -56,7 +56,7 @@ mod write;
 
 pub use activity::{RuntimeBusyTime, RuntimeHeartbeat, busy_time};
 pub use allocator::CachingAllocator;
-pub use disk::{DiskCallKind, DiskWriteStallTrackingGuard, MountedFileSystem};
+pub use disk::{DiskCallKind, MountedFileSystem, PendingWrite};
 pub use executor::{
     Runtime, RuntimeOptions, spawn, tasks_spawned, yield_now, yield_to_end_of_turn,
 };

@@ -14,7 +14,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
 pub use crate::host_names::{has_moved, prefetch, resolve};
-pub use crate::send_chunks::BytesOrFileSliceToSend;
+pub use crate::send_chunks::Piece;
 
 /// A listening TCP socket.
 #[derive(Clone, Debug)]

@@ -30,7 +30,7 @@ const COPY_BYTES: u64 = 128 << 10;
 
 /// A part of the data to send.
 #[derive(Clone, Debug)]
-pub enum BytesOrFileSliceToSend {
+pub enum Piece {
     /// Bytes that are sent from memory.
     Bytes(Bytes),
     /// A slice of a file, which must contain it completely.
@@ -53,15 +53,15 @@ enum NextSendChunkKind {
 
 impl TcpStream {
     /// Sends all `pieces`, in order. One caller at a time.
-    pub async fn send_pieces(&self, mut pieces: Vec<BytesOrFileSliceToSend>) -> io::Result<()> {
-        if let [BytesOrFileSliceToSend::Bytes(bytes)] = &mut pieces[..] {
+    pub async fn send_pieces(&self, mut pieces: Vec<Piece>) -> io::Result<()> {
+        if let [Piece::Bytes(bytes)] = &mut pieces[..] {
             return self.send(std::mem::take(bytes)).await;
         }
         let mut run = Vec::with_capacity(pieces.len());
         for piece in pieces {
             match piece {
-                BytesOrFileSliceToSend::Bytes(bytes) => run.push(bytes),
-                BytesOrFileSliceToSend::File {
+                Piece::Bytes(bytes) => run.push(bytes),
+                Piece::File {
                     file,
                     position,
                     len,

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use ring::buffer::{POISON, PooledBuffer, pool};
 use ring::event::oneshot;
 use ring::file::{File, RingOrInlineWriteMode};
-use ring::net::{self, BytesOrFileSliceToSend, TcpListener, TcpStream};
+use ring::net::{self, Piece, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn, timer, yield_now};
 use std::fs::OpenOptions;
 use std::future::{Future, poll_fn};
@@ -88,9 +88,9 @@ async fn serve(stream: TcpStream, file: File) {
         let len = (MESSAGE_BYTES / 2) as u32;
         let rest = position + u64::from(len);
         let response = vec![
-            BytesOrFileSliceToSend::Bytes(message),
-            BytesOrFileSliceToSend::Bytes(from_file.freeze()),
-            BytesOrFileSliceToSend::File {
+            Piece::Bytes(message),
+            Piece::Bytes(from_file.freeze()),
+            Piece::File {
                 file: file.clone(),
                 position: rest,
                 len,

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ring::buffer::PooledBuffer;
 use ring::event::{LocalNotify, oneshot};
 use ring::file::{File, RingOrInlineWriteMode};
-use ring::net::{self, BytesOrFileSliceToSend, TcpListener, TcpStream};
+use ring::net::{self, Piece, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn, timer};
 use std::cell::Cell;
 use std::fs::OpenOptions;
@@ -110,7 +110,7 @@ fn a_slice_beyond_the_end_of_a_file_is_an_error() {
         let mut file = tempfile::tempfile().unwrap();
         io::Write::write_all(&mut file, b"short").unwrap();
         let (server, _client) = pair().await;
-        let piece = BytesOrFileSliceToSend::File {
+        let piece = Piece::File {
             file: File::from_std(file),
             position: 2,
             len: 10,
@@ -125,15 +125,12 @@ fn sending_to_a_closed_peer_is_an_error() {
     run(async {
         let file = tempfile::tempfile().unwrap();
         file.set_len(1 << 20).unwrap();
-        let slice = BytesOrFileSliceToSend::File {
+        let slice = Piece::File {
             file: File::from_std(file),
             position: 0,
             len: 1 << 20,
         };
-        for piece in [
-            BytesOrFileSliceToSend::Bytes(Bytes::from(vec![1; 1 << 20])),
-            slice,
-        ] {
+        for piece in [Piece::Bytes(Bytes::from(vec![1; 1 << 20])), slice] {
             let (server, client) = pair().await;
             drop(client);
             let mut sent = Ok(());
@@ -166,10 +163,7 @@ fn a_slow_reader_does_not_block_the_thread() {
         spawn(async move {
             let half = sending.len() / 2;
             let pieces = vec![sending.slice(..half), sending.slice(half..)];
-            let pieces = pieces
-                .into_iter()
-                .map(BytesOrFileSliceToSend::Bytes)
-                .collect();
+            let pieces = pieces.into_iter().map(Piece::Bytes).collect();
             server.send_pieces(pieces).await.unwrap();
             sent.send(());
         });

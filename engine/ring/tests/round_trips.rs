@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use ring::buffer::PooledBuffer;
 use ring::file::{FallocateMode, File, RingOrInlineWriteMode};
-use ring::net::{self, BytesOrFileSliceToSend, TcpListener, TcpStream};
+use ring::net::{self, Piece, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn};
 use std::fs::OpenOptions;
 use std::future::Future;
@@ -117,22 +117,22 @@ fn pieces_of_bytes_and_files_arrive_in_order() {
         std::fs::write(&path, &contents).unwrap();
         let file = File::from_std(OpenOptions::new().read(true).open(&path).unwrap());
         let (server, client) = pair().await;
-        let slice = |position: usize, len: usize| BytesOrFileSliceToSend::File {
+        let slice = |position: usize, len: usize| Piece::File {
             file: file.clone(),
             position: position as u64,
             len: len as u32,
         };
         let header = Bytes::from_static(b"header");
         let pieces = vec![
-            BytesOrFileSliceToSend::Bytes(header.clone()),
+            Piece::Bytes(header.clone()),
             slice(100, 3 << 20),
-            BytesOrFileSliceToSend::Bytes(header.clone()),
-            BytesOrFileSliceToSend::Bytes(Bytes::new()),
-            BytesOrFileSliceToSend::Bytes(header.clone()),
+            Piece::Bytes(header.clone()),
+            Piece::Bytes(Bytes::new()),
+            Piece::Bytes(header.clone()),
             slice(4 << 20, 1 << 20),
             slice(0, 0),
-            BytesOrFileSliceToSend::Bytes(header.clone()),
-            BytesOrFileSliceToSend::Bytes(Bytes::from(pattern(1 << 20, 3))),
+            Piece::Bytes(header.clone()),
+            Piece::Bytes(Bytes::from(pattern(1 << 20, 3))),
         ];
         let mut expected = Vec::new();
         expected.extend_from_slice(&header);
@@ -166,7 +166,7 @@ fn files_that_are_never_cached_can_be_sent() {
         for _ in 0..2 {
             let len = contents.len() as u32 - 1;
             let (file, position) = (file.clone(), 1);
-            let slice = BytesOrFileSliceToSend::File {
+            let slice = Piece::File {
                 file,
                 position,
                 len,
@@ -246,7 +246,7 @@ fn a_stream_that_was_handed_over_is_not_watched_until_it_returns() {
             all.any(|info| info.contains(&watched))
         };
         for _ in 0..2 {
-            let bytes = BytesOrFileSliceToSend::Bytes(Bytes::from_static(b"ship"));
+            let bytes = Piece::Bytes(Bytes::from_static(b"ship"));
             client.send_pieces(vec![bytes]).await.unwrap();
             assert_eq!(receive_all(&server, 4).await, b"ship");
             drop(server.hand_over());

@@ -1,6 +1,6 @@
 //! Tasks, turns, wakes, timers, events, offloaded calls.
 
-use ring::event::{FirstFinishedFutureOutput, LocalNotify, first_of, oneshot};
+use ring::event::{First, LocalNotify, first_of, oneshot};
 use ring::timer::{self, Elapsed};
 use ring::{Runtime, RuntimeOptions, spawn, yield_now, yield_to_end_of_turn};
 use std::cell::{Cell, RefCell};
@@ -242,14 +242,8 @@ fn a_oneshot_returns_its_value_or_none() {
 fn the_first_of_two_wins() {
     run(async {
         let never = std::future::pending::<u8>();
-        assert_eq!(
-            first_of(never, async { 'b' }).await,
-            FirstFinishedFutureOutput::B('b')
-        );
-        assert_eq!(
-            first_of(async { 'a' }, async { 'b' }).await,
-            FirstFinishedFutureOutput::A('a')
-        );
+        assert_eq!(first_of(never, async { 'b' }).await, First::B('b'));
+        assert_eq!(first_of(async { 'a' }, async { 'b' }).await, First::A('a'));
     });
 }
 

@@ -8,7 +8,7 @@
 use crate::append::check_batches_and_enqueue::{
     QueuedAppend, QueuedLogAppendBatch, TimestampCheck,
 };
-use crate::append::finish::CompletedAppend;
+use crate::append::in_flight::InFlightWrite;
 use crate::append::write::PlannedLogWrite;
 use crate::append::write_buffers::LogWriteBuffers;
 use crate::append::{AppendError, AppendOrigin, LogAppendInfo};
@@ -16,56 +16,19 @@ use crate::config::MessageTimestampType;
 use crate::disk::reserves::{Priority, space};
 use crate::index::entry::relative;
 use crate::index::indexing_rule::SegmentIndexer;
-use crate::index::transactions;
-use crate::index::transactions::PendingTxnIndexEntries;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::Log;
 use crate::producers::entry::{
-    DataBatchForProducerState, ProducerEpochSequenceCheckMode, TxnMarkerForProducerState,
+    DataBatchForProducerState, ProducerRules, TxnMarkerForProducerState,
 };
 use crate::segment::active::{SegmentRollAgeState, WrittenBatchMetadata};
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
-use std::cell::RefCell;
-
-/// The number of unused states that a thread keeps: enough for the writes of a busy turn.
-const SPARE_STATES_MAX: usize = 1024;
-/// About the number of batches that they may have room for.
-const SPARE_BATCHES_MAX: usize = 4 * SPARE_STATES_MAX;
-
-thread_local! {
-    /// All logs of a thread use these in turn, so they are in its cache.
-    #[allow(clippy::vec_box, reason = "a log holds one during its write")]
-    static SPARE: RefCell<Vec<Box<InFlightLogWriteState>>> = const { RefCell::new(Vec::new()) };
-}
-
-/// What `finish` needs to know of the write in flight.
-#[derive(Debug, Default)]
-pub(crate) struct InFlightLogWriteState {
-    /// The result of each append if the write succeeds.
-    pub(crate) outcomes: Vec<CompletedAppend>,
-    pub(crate) batches: Vec<WrittenBatchMetadata>,
-    /// The log end when the write was started.
-    pub(crate) first_offset: Offset,
-    /// The log end after the write.
-    pub(crate) next_offset: Offset,
-    /// The leader epochs after the write, if they change.
-    pub(crate) epochs: Option<LeaderEpochCache>,
-    /// Base offset of the new segment, if the write begins with one.
-    pub(crate) rolls_to: Option<Offset>,
-    pub(crate) now: TimestampMs,
-    /// Number of bytes that the write adds to the index of aborted transactions.
-    pub(crate) aborted_bytes: usize,
-    /// Some batches are from the leader, so their records were not checked here.
-    pub(crate) has_unchecked: bool,
-    /// The lowest of its appends.
-    pub(crate) priority: Priority,
-}
 
 /// The write under construction.
 struct LogWriteBuilder<'a> {
     log: &'a mut Log,
-    in_flight: Box<InFlightLogWriteState>,
+    in_flight: Box<InFlightWrite>,
     pieces: LogWriteBuffers,
     target: PlannedEnd,
 }
@@ -90,7 +53,7 @@ impl Log {
         if self.in_flight.is_some() || self.queue.is_empty() {
             return None;
         }
-        let in_flight = InFlightLogWriteState::begin(self.log_end, now);
+        let in_flight = InFlightWrite::begin(self.log_end, now);
         let target = PlannedEnd::of(self);
         let mut pieces = LogWriteBuffers::default();
         pieces.is_for_tail = self.segments.active.file.tail().wants(self.queue.bytes());
@@ -105,49 +68,6 @@ impl Log {
         let write = PlannedLogWrite::new(self, &mut in_flight, pieces);
         self.in_flight = Some(in_flight);
         Some(write)
-    }
-}
-
-impl InFlightLogWriteState {
-    pub(crate) fn begin(log_end: Offset, now: TimestampMs) -> Box<Self> {
-        let mut this = SPARE.with_borrow_mut(Vec::pop).unwrap_or_default();
-        (this.first_offset, this.next_offset, this.now) = (log_end, log_end, now);
-        (this.epochs, this.rolls_to) = (None, None);
-        (this.aborted_bytes, this.has_unchecked) = (0, false);
-        this.priority = Priority::default();
-        this
-    }
-
-    /// Moves the outcomes to `done`.
-    pub(super) fn end(mut self: Box<Self>, done: &mut Vec<CompletedAppend>) {
-        done.append(&mut self.outcomes);
-        self.batches.clear();
-        let room = self.batches.capacity().max(self.outcomes.capacity());
-        SPARE.with_borrow_mut(|spare| {
-            if spare.len() * room < SPARE_BATCHES_MAX && spare.len() < SPARE_STATES_MAX {
-                spare.push(self);
-            }
-        });
-    }
-
-    pub(super) fn bytes(&self) -> u32 {
-        self.batches.iter().map(|b| b.bytes).sum()
-    }
-
-    /// The transactions that the write aborts, for their index.
-    pub(crate) fn aborted(&mut self, log: &Log) -> Option<PendingTxnIndexEntries> {
-        let bytes = transactions::encode_staged(&log.producers);
-        self.aborted_bytes = bytes.len();
-        let active = &log.segments.active;
-        let (base_offset, position) = match self.rolls_to {
-            Some(base_offset) => (base_offset, 0),
-            None => (active.base_offset, active.txn_index_bytes as u64),
-        };
-        (!bytes.is_empty()).then_some(PendingTxnIndexEntries {
-            base_offset,
-            position,
-            bytes,
-        })
     }
 }
 
@@ -314,13 +234,13 @@ impl LogWriteBuilder<'_> {
         let header = &batch.header;
         let rules = match origin {
             AppendOrigin::Client | AppendOrigin::VerifiedClient | AppendOrigin::Guarded(_) => {
-                ProducerEpochSequenceCheckMode::Client
+                ProducerRules::Client
             }
             AppendOrigin::Coordinator
             | AppendOrigin::TransactionStart
-            | AppendOrigin::GuardedCoordinator(_) => ProducerEpochSequenceCheckMode::Coordinator,
-            AppendOrigin::NextEpochMarker => ProducerEpochSequenceCheckMode::NextEpochMarker,
-            AppendOrigin::Leader | AppendOrigin::Raft => ProducerEpochSequenceCheckMode::Replica,
+            | AppendOrigin::GuardedCoordinator(_) => ProducerRules::Coordinator,
+            AppendOrigin::NextEpochMarker => ProducerRules::NextEpochMarker,
+            AppendOrigin::Leader | AppendOrigin::Raft => ProducerRules::Replica,
         };
         let max_timestamp = self.timestamp_of(batch, origin);
         let producers = &mut self.log.producers;

@@ -7,7 +7,7 @@
 //! Invariant: a chunk counts as the thread's memory for requests until its last slice is dropped.
 
 use bytes::{Bytes, BytesMut};
-use ring::buffer::{BufferPoolAccountingGuard, pool};
+use ring::buffer::{MemoryCharge, pool};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -43,7 +43,7 @@ struct Copies {
 struct Chunk {
     /// Has the bytes that were added since the last [`take`].
     rest: BytesMut,
-    _counted: BufferPoolAccountingGuard,
+    _counted: MemoryCharge,
 }
 
 /// Adds parts to the copy that [`take`] returns. If they do not fit behind it, it is taken first, and returned.
@@ -156,7 +156,7 @@ impl Chunk {
         }
         Chunk {
             rest: BytesMut::with_capacity(CHUNK_BYTES),
-            _counted: BufferPoolAccountingGuard::new(CHUNK_BYTES),
+            _counted: MemoryCharge::new(CHUNK_BYTES),
         }
     }
 

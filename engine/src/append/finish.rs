@@ -1,8 +1,9 @@
 //! The last step of an append: updates the log after a write and returns the result of each append.
 
-use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
+use crate::append::in_flight::InFlightWrite;
+use crate::append::index_writes::IndexWrites;
 use crate::append::roll::PlannedSegmentRoll;
-use crate::append::write::{IndexWrites, LogWriteFailure, LogWriteResult};
+use crate::append::write::{LogWriteFailure, LogWriteResult};
 use crate::append::{AppendError, AppendRequest, LogAppendInfo};
 use crate::index::mapped::MappedIndex;
 use crate::log::Log;
@@ -81,7 +82,7 @@ impl Log {
         }
     }
 
-    fn accept(&mut self, in_flight: &mut InFlightLogWriteState, epochs_stored: bool) {
+    fn accept(&mut self, in_flight: &mut InFlightWrite, epochs_stored: bool) {
         for batch in &in_flight.batches {
             self.segments.active.add_batch(batch);
         }
@@ -107,7 +108,7 @@ impl Log {
 
     fn reject(
         &mut self,
-        in_flight: &mut InFlightLogWriteState,
+        in_flight: &mut InFlightWrite,
         failure: &LogWriteFailure,
         epochs_stored: bool,
     ) {
@@ -140,12 +141,7 @@ impl Log {
         }
     }
 
-    fn finish_roll(
-        &mut self,
-        roll: PlannedSegmentRoll,
-        file: File,
-        in_flight: &InFlightLogWriteState,
-    ) {
+    fn finish_roll(&mut self, roll: PlannedSegmentRoll, file: File, in_flight: &InFlightWrite) {
         let config = &self.config;
         let mut active = ActiveSegment::new(roll.to, file, in_flight.now, config);
         active

@@ -5,7 +5,7 @@
 //! see them. They are only an optimisation: no error here fails a write. They are reserved only on file systems that give
 //! them back ([`File::gains_by_reserving`]).
 
-use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
+use crate::append::in_flight::InFlightWrite;
 use crate::append::next_segment::NextSegment;
 use crate::append::write::PlannedLogWrite;
 use crate::directory::space::DiskSpace;
@@ -60,7 +60,7 @@ impl Log {
             return None;
         }
         self.next_segment = None;
-        self.in_flight = Some(InFlightLogWriteState::begin(self.log_end, now));
+        self.in_flight = Some(InFlightWrite::begin(self.log_end, now));
         let release = self.segments.active.file.begin_release();
         Some(PlannedLogWrite::of_file(self, release))
     }

@@ -6,9 +6,9 @@
 //! until a flush has reached it; if too many segments of the process wait for a flush
 //! (`open_files`), the old one is synced before the new one is created.
 
-use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::flush;
 use crate::append::flush::LogFlushError;
+use crate::append::in_flight::InFlightWrite;
 use crate::append::next_segment::NextSegment;
 use crate::append::write::{LogWriteFailure, PlannedLogWrite};
 use crate::disk;
@@ -87,7 +87,7 @@ impl Log {
         if self.in_flight.is_some() || self.is_offline() || empty {
             return None;
         }
-        let mut in_flight = InFlightLogWriteState::begin(self.log_end, now);
+        let mut in_flight = InFlightWrite::begin(self.log_end, now);
         in_flight.rolls_to = Some(to);
         in_flight.next_offset = to;
         let write = PlannedLogWrite::new(self, &mut in_flight, Default::default());

@@ -4,29 +4,24 @@
 //! result. Order: checkpoint of the leader epochs, new segment, batches, index of aborted
 //! transactions, index entries that are due. A write that fails after its first byte truncates the
 //! file to its old length. Space for later writes (`zeroes`) is prepared after the batches.
-//!
-//! Indexes grow by whole pages: when memory is short, a write to a part of a page would first read the device.
 
-use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
+use crate::append::in_flight::InFlightWrite;
+use crate::append::index_writes::IndexWrites;
 use crate::append::roll::PlannedSegmentRoll;
 use crate::append::write_buffers::LogWriteBuffers;
 use crate::append::{reserve_blocks, write_back, zeroes};
 use crate::directory::checkpoint::EpochsToStore;
 use crate::disk::reserves::{Priority, space};
 use crate::disk::{self, RingWrite};
-use crate::index::active::PendingIndexEntries;
 use crate::index::transactions::PendingTxnIndexEntries;
 use crate::log::Log;
 use crate::producers::earlier_batches::{BatchSearch, FoundBatches};
 use crate::segment::active_file::{FileWrite, SpaceChange};
-use crate::segment::file_name;
-use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use bytes::Bytes;
-use protocol::ids::{Offset, Position};
+use protocol::ids::Position;
 use ring::DiskCallKind;
 use ring::file::File;
 use smallvec::smallvec;
-use std::fs::OpenOptions;
 use std::io;
 use std::path::Path;
 use std::pin::{Pin, pin};
@@ -93,14 +88,6 @@ pub(crate) enum LogWriteFailure {
     InDoubt(String),
 }
 
-/// Index entries that are written to the active segment's files.
-#[derive(Debug)]
-pub(crate) struct IndexWrites {
-    pub(crate) base_offset: Offset,
-    pub(crate) offsets: PendingIndexEntries,
-    pub(crate) times: PendingIndexEntries,
-}
-
 /// The thread that runs a write.
 #[derive(Clone, Copy, Debug)]
 enum Caller {
@@ -113,7 +100,7 @@ enum Caller {
 impl PlannedLogWrite {
     pub(crate) fn new(
         log: &mut Log,
-        in_flight: &mut InFlightLogWriteState,
+        in_flight: &mut InFlightWrite,
         buffers: LogWriteBuffers,
     ) -> Self {
         let roll = in_flight
@@ -411,7 +398,7 @@ impl Log {
     fn begin_file_write(
         &mut self,
         buffers: LogWriteBuffers,
-        in_flight: &InFlightLogWriteState,
+        in_flight: &InFlightWrite,
         recent_bytes: u64,
     ) -> FileWrite {
         let now = in_flight.now;
@@ -448,33 +435,6 @@ impl LogWriteFailure {
         } else {
             Self::InDoubt(error.to_string())
         }
-    }
-}
-
-impl IndexWrites {
-    fn due(log: &Log) -> Option<Box<Self>> {
-        let active = &log.segments.active;
-        if !active.offset_index.has_pending_page() {
-            return None;
-        }
-        let offsets = active.offset_index.pending_pages();
-        let times = active.time_index.pending_pages();
-        Some(Box::new(Self {
-            base_offset: active.base_offset,
-            offsets,
-            times,
-        }))
-    }
-
-    fn store_blocking(self: Box<Self>, directory: &Path) -> io::Result<Box<Self>> {
-        for (kind, pending) in [(OffsetIndex, &self.offsets), (TimeIndex, &self.times)] {
-            if !pending.bytes.is_empty() {
-                let path = file_name::path(directory, self.base_offset, kind);
-                let file = disk::open(OpenOptions::new().write(true), &path)?;
-                disk::write_at(&file, &pending.bytes, pending.position)?;
-            }
-        }
-        Ok(self)
     }
 }
 

@@ -21,7 +21,7 @@ use crate::disk::atomic_file::sync_directory;
 use crate::log::Log;
 use crate::open::error::LogOpenError;
 use crate::read::log_slice::LogSlice;
-use crate::read::{LogReadError, LogReadRange, ReadyOrPendingLogRead};
+use crate::read::{LogRead, LogReadError, LogReadRange};
 use bytes::Bytes;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs, Uuid};
 use protocol::log_entry::BatchOrLegacyMessage;
@@ -57,7 +57,7 @@ pub enum FutureLogCopyError {
 
 /// A planned read of the next part of a log for its copy.
 pub struct PlannedReadForFutureLogCopy {
-    read: ReadyOrPendingLogRead,
+    read: LogRead,
     upper_bound: Offset,
 }
 

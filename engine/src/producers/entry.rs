@@ -94,7 +94,7 @@ pub(crate) struct TxnMarkerForProducerState {
 
 /// Which epoch and sequence checks apply to a batch, depending on its origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ProducerEpochSequenceCheckMode {
+pub(crate) enum ProducerRules {
     /// Checks epoch and sequence numbers.
     Client,
     /// Checks only the epoch.
@@ -127,15 +127,15 @@ impl ProducerStateEntry {
     pub(crate) fn add_data(
         &mut self,
         batch: &DataBatchForProducerState,
-        rules: ProducerEpochSequenceCheckMode,
+        rules: ProducerRules,
     ) -> Result<(), AppendError> {
         self.check_epoch(batch.producer, batch.epoch, rules)?;
-        if rules == ProducerEpochSequenceCheckMode::Client {
+        if rules == ProducerRules::Client {
             self.check_sequence(batch)?;
         }
         if self.transaction_start.is_some()
             && !batch.transactional
-            && rules != ProducerEpochSequenceCheckMode::Replica
+            && rules != ProducerRules::Replica
         {
             return Err(AppendError::InvalidTransaction(
                 "the producer has an open transaction, but the batch is not transactional",
@@ -159,11 +159,11 @@ impl ProducerStateEntry {
     pub(crate) fn add_marker(
         &mut self,
         marker: &TxnMarkerForProducerState,
-        rules: ProducerEpochSequenceCheckMode,
+        rules: ProducerRules,
     ) -> Result<Option<Offset>, AppendError> {
         self.check_epoch(marker.producer, marker.epoch, rules)?;
         // No marker could end a transaction at the highest epoch otherwise.
-        if rules == ProducerEpochSequenceCheckMode::NextEpochMarker
+        if rules == ProducerRules::NextEpochMarker
             && self.is_in_transaction(marker.epoch)
             && marker.epoch.0 != i16::MAX
         {
@@ -174,7 +174,7 @@ impl ProducerStateEntry {
             });
         }
         let (found, current) = (marker.coordinator_epoch, self.coordinator_epoch);
-        if rules != ProducerEpochSequenceCheckMode::Replica && current > found {
+        if rules != ProducerRules::Replica && current > found {
             return Err(AppendError::CoordinatorFenced { found, current });
         }
         self.set_epoch(marker.epoch);
@@ -245,10 +245,10 @@ impl ProducerStateEntry {
         &self,
         producer: ProducerId,
         found: ProducerEpoch,
-        rules: ProducerEpochSequenceCheckMode,
+        rules: ProducerRules,
     ) -> Result<(), AppendError> {
         let current = self.epoch;
-        if found < current && rules != ProducerEpochSequenceCheckMode::Replica {
+        if found < current && rules != ProducerRules::Replica {
             return Err(AppendError::InvalidProducerEpoch {
                 producer,
                 found,
@@ -313,7 +313,7 @@ mod tests {
     #[test]
     fn sequences_continue_without_gaps_and_wrap() {
         let mut entry = ProducerStateEntry::UNKNOWN;
-        let client = ProducerEpochSequenceCheckMode::Client;
+        let client = ProducerRules::Client;
         assert_eq!(
             entry.add_data(&data(0, 41, 3, 0), client),
             Ok(()),
@@ -329,10 +329,7 @@ mod tests {
             Err(out_of_order(44, 44))
         );
         assert_eq!(
-            entry.add_data(
-                &data(0, 99, 1, 4),
-                ProducerEpochSequenceCheckMode::Coordinator
-            ),
+            entry.add_data(&data(0, 99, 1, 4), ProducerRules::Coordinator),
             Ok(())
         );
         let mut wrapping = ProducerStateEntry::UNKNOWN;
@@ -351,14 +348,14 @@ mod tests {
     fn a_new_epoch_starts_at_zero_and_fences_the_old_one() {
         let mut entry = ProducerStateEntry::UNKNOWN;
         entry
-            .add_data(&data(3, 0, 5, 0), ProducerEpochSequenceCheckMode::Client)
+            .add_data(&data(3, 0, 5, 0), ProducerRules::Client)
             .unwrap();
         assert_eq!(
-            entry.add_data(&data(4, 5, 1, 5), ProducerEpochSequenceCheckMode::Client),
+            entry.add_data(&data(4, 5, 1, 5), ProducerRules::Client),
             Err(out_of_order(5, 4))
         );
         entry
-            .add_data(&data(4, 0, 1, 5), ProducerEpochSequenceCheckMode::Client)
+            .add_data(&data(4, 0, 1, 5), ProducerRules::Client)
             .unwrap();
         assert_eq!(
             entry.batches().len(),
@@ -371,18 +368,15 @@ mod tests {
             current: ProducerEpoch(4),
         };
         assert_eq!(
-            entry.add_data(&data(3, 5, 1, 6), ProducerEpochSequenceCheckMode::Client),
+            entry.add_data(&data(3, 5, 1, 6), ProducerRules::Client),
             Err(fenced.clone())
         );
         assert_eq!(
-            entry.add_data(
-                &data(3, 5, 1, 6),
-                ProducerEpochSequenceCheckMode::Coordinator
-            ),
+            entry.add_data(&data(3, 5, 1, 6), ProducerRules::Coordinator),
             Err(fenced)
         );
         assert_eq!(
-            entry.add_data(&data(3, 5, 1, 6), ProducerEpochSequenceCheckMode::Replica),
+            entry.add_data(&data(3, 5, 1, 6), ProducerRules::Replica),
             Ok(())
         );
     }
@@ -394,7 +388,7 @@ mod tests {
             entry
                 .add_data(
                     &data(0, at * 10, 10, i64::from(at) * 10),
-                    ProducerEpochSequenceCheckMode::Client,
+                    ProducerRules::Client,
                 )
                 .unwrap();
         }
@@ -416,19 +410,13 @@ mod tests {
             ..b
         };
         entry
-            .add_data(
-                &transactional(data(0, 0, 2, 100)),
-                ProducerEpochSequenceCheckMode::Client,
-            )
+            .add_data(&transactional(data(0, 0, 2, 100)), ProducerRules::Client)
             .unwrap();
         entry
-            .add_data(
-                &transactional(data(0, 2, 2, 102)),
-                ProducerEpochSequenceCheckMode::Client,
-            )
+            .add_data(&transactional(data(0, 2, 2, 102)), ProducerRules::Client)
             .unwrap();
         assert_eq!(entry.transaction_start, Some(Offset(100)));
-        let plain = entry.add_data(&data(0, 4, 1, 104), ProducerEpochSequenceCheckMode::Client);
+        let plain = entry.add_data(&data(0, 4, 1, 104), ProducerRules::Client);
         assert!(matches!(plain, Err(AppendError::InvalidTransaction(_))));
         let mut marker = TxnMarkerForProducerState {
             producer: P,
@@ -439,11 +427,11 @@ mod tests {
             aborts: false,
         };
         assert_eq!(
-            entry.add_marker(&marker, ProducerEpochSequenceCheckMode::Coordinator),
+            entry.add_marker(&marker, ProducerRules::Coordinator),
             Ok(Some(Offset(100)))
         );
         assert_eq!(
-            entry.add_marker(&marker, ProducerEpochSequenceCheckMode::Coordinator),
+            entry.add_marker(&marker, ProducerRules::Coordinator),
             Ok(None)
         );
         assert_eq!(
@@ -453,15 +441,12 @@ mod tests {
         );
         marker.coordinator_epoch = 4;
         assert_eq!(
-            entry.add_marker(&marker, ProducerEpochSequenceCheckMode::Coordinator),
+            entry.add_marker(&marker, ProducerRules::Coordinator),
             Err(AppendError::CoordinatorFenced {
                 found: 4,
                 current: 5
             })
         );
-        assert_eq!(
-            entry.add_marker(&marker, ProducerEpochSequenceCheckMode::Replica),
-            Ok(None)
-        );
+        assert_eq!(entry.add_marker(&marker, ProducerRules::Replica), Ok(None));
     }
 }

@@ -10,7 +10,7 @@ use crate::index::transactions;
 use crate::log::ProducerSnapshotFileOffsets;
 use crate::open::leftover_files;
 use crate::producers::entry::{
-    DataBatchForProducerState, ProducerEpochSequenceCheckMode, TxnMarkerForProducerState,
+    DataBatchForProducerState, ProducerRules, TxnMarkerForProducerState,
 };
 use crate::producers::snapshot;
 use crate::producers::table::ProducerStateTable;
@@ -244,7 +244,7 @@ pub(crate) fn replay_segment(
 pub(crate) fn replay_data(header: &BatchHeader, producers: &mut ProducerStateTable) {
     let data = DataBatchForProducerState::of(header, header.base_offset, header.max_timestamp);
     producers
-        .stage_data(&data, ProducerEpochSequenceCheckMode::Replica)
+        .stage_data(&data, ProducerRules::Replica)
         .expect("replica rules accept every batch");
 }
 
@@ -279,6 +279,6 @@ pub(crate) fn replay_end(
         aborts: end.result == TransactionResult::Abort,
     };
     producers
-        .stage_marker(&marker, ProducerEpochSequenceCheckMode::Replica)
+        .stage_marker(&marker, ProducerRules::Replica)
         .expect("replica rules accept every marker");
 }

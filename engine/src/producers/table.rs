@@ -6,8 +6,8 @@
 
 use crate::append::{AppendError, AppendOrigin};
 use crate::producers::entry::{
-    BATCHES_REMEMBERED, DataBatchForProducerState, ProducerBatchMetadata,
-    ProducerEpochSequenceCheckMode, ProducerStateEntry, TxnMarkerForProducerState,
+    BATCHES_REMEMBERED, DataBatchForProducerState, ProducerBatchMetadata, ProducerRules,
+    ProducerStateEntry, TxnMarkerForProducerState,
 };
 use crate::producers::verification::{BatchToVerify, TransactionVerifications, VerificationGuard};
 use protocol::batch::BatchHeader;
@@ -91,12 +91,10 @@ impl ProducerStateTable {
     pub(crate) fn stage_data(
         &mut self,
         batch: &DataBatchForProducerState,
-        rules: ProducerEpochSequenceCheckMode,
+        rules: ProducerRules,
     ) -> Result<(), AppendError> {
         let mut entry = self.entry(batch.producer);
-        if rules == ProducerEpochSequenceCheckMode::Client
-            && self.staged.entry(batch.producer).is_none()
-        {
+        if rules == ProducerRules::Client && self.staged.entry(batch.producer).is_none() {
             self.verifications.check_sequence(batch, &entry)?;
         }
         let had_transaction = entry.transaction_start.is_some();
@@ -114,7 +112,7 @@ impl ProducerStateTable {
     pub(crate) fn stage_marker(
         &mut self,
         marker: &TxnMarkerForProducerState,
-        rules: ProducerEpochSequenceCheckMode,
+        rules: ProducerRules,
     ) -> Result<(), AppendError> {
         let mut entry = self.entry(marker.producer);
         if let Some(first_offset) = entry.add_marker(marker, rules)? {
@@ -232,7 +230,7 @@ impl ProducerStateTable {
         producer: ProducerId,
         epoch: ProducerEpoch,
     ) -> Result<(), AppendError> {
-        let rules = ProducerEpochSequenceCheckMode::Client;
+        let rules = ProducerRules::Client;
         self.entry(producer).check_epoch(producer, epoch, rules)
     }
 
@@ -341,20 +339,14 @@ mod tests {
     fn a_failed_write_changes_nothing() {
         let mut table = ProducerStateTable::default();
         table
-            .stage_data(
-                &data(1, 0, 0, false),
-                ProducerEpochSequenceCheckMode::Client,
-            )
+            .stage_data(&data(1, 0, 0, false), ProducerRules::Client)
             .unwrap();
         table.commit();
         table
-            .stage_data(&data(1, 1, 1, true), ProducerEpochSequenceCheckMode::Client)
+            .stage_data(&data(1, 1, 1, true), ProducerRules::Client)
             .unwrap();
         table
-            .stage_data(
-                &data(2, 9, 2, false),
-                ProducerEpochSequenceCheckMode::Client,
-            )
+            .stage_data(&data(2, 9, 2, false), ProducerRules::Client)
             .unwrap();
         let repeated = table.duplicate_of(ProducerId(2), ProducerEpoch(0), 9, 9);
         assert_eq!(
@@ -369,17 +361,14 @@ mod tests {
         );
         assert_eq!(table.first_unstable(Offset(0)), None);
         table
-            .stage_data(
-                &data(1, 1, 1, false),
-                ProducerEpochSequenceCheckMode::Client,
-            )
+            .stage_data(&data(1, 1, 1, false), ProducerRules::Client)
             .unwrap();
     }
 
     #[test]
     fn a_rejected_batch_stages_nothing() {
         let mut table = ProducerStateTable::default();
-        let mut stage = |batch| table.stage_data(&batch, ProducerEpochSequenceCheckMode::Client);
+        let mut stage = |batch| table.stage_data(&batch, ProducerRules::Client);
         for producer in [1, 2] {
             stage(data(producer, 0, 2 * producer, true)).unwrap();
             stage(data(producer, 2, 2 * producer + 1, true)).unwrap_err();
@@ -394,21 +383,15 @@ mod tests {
     fn open_transactions_and_unreplicated_markers_are_unstable() {
         let mut table = ProducerStateTable::default();
         table
-            .stage_data(
-                &data(1, 0, 10, true),
-                ProducerEpochSequenceCheckMode::Client,
-            )
+            .stage_data(&data(1, 0, 10, true), ProducerRules::Client)
             .unwrap();
         table
-            .stage_data(
-                &data(2, 0, 11, true),
-                ProducerEpochSequenceCheckMode::Client,
-            )
+            .stage_data(&data(2, 0, 11, true), ProducerRules::Client)
             .unwrap();
         table.commit();
         assert_eq!(table.first_unstable(Offset(12)), Some(Offset(10)));
         table
-            .stage_marker(&marker(1, 12), ProducerEpochSequenceCheckMode::Coordinator)
+            .stage_marker(&marker(1, 12), ProducerRules::Coordinator)
             .unwrap();
         let ended = table.staged_completions()[0];
         assert_eq!(table.last_stable_after(&ended), Offset(11));
@@ -421,7 +404,7 @@ mod tests {
         assert_eq!(table.first_unstable(Offset(13)), Some(Offset(11)));
         table.on_high_watermark(Offset(13));
         table
-            .stage_marker(&marker(2, 13), ProducerEpochSequenceCheckMode::Coordinator)
+            .stage_marker(&marker(2, 13), ProducerRules::Coordinator)
             .unwrap();
         let ended = table.staged_completions()[0];
         assert_eq!(table.last_stable_after(&ended), Offset(14));
@@ -434,13 +417,10 @@ mod tests {
     fn idle_producers_expire_unless_in_a_transaction() {
         let mut table = ProducerStateTable::default();
         table
-            .stage_data(
-                &data(1, 0, 0, false),
-                ProducerEpochSequenceCheckMode::Client,
-            )
+            .stage_data(&data(1, 0, 0, false), ProducerRules::Client)
             .unwrap();
         table
-            .stage_data(&data(2, 0, 1, true), ProducerEpochSequenceCheckMode::Client)
+            .stage_data(&data(2, 0, 1, true), ProducerRules::Client)
             .unwrap();
         table.commit();
         table.expire(TimestampMs(99), 100);

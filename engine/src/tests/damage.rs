@@ -9,7 +9,7 @@ use crate::directory::{LogDirectory, LogLoadOptions};
 use crate::metadata_log_files::quorum_state::QuorumStateFileContents;
 use crate::metadata_log_files::snapshot;
 use crate::metadata_log_files::snapshot::MetadataSnapshotId;
-use crate::read::ReadyOrPendingLogRead;
+use crate::read::LogRead;
 use crate::read::offset_lookup::ListOffsetsQuery;
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
@@ -107,8 +107,8 @@ fn served(log: &Log) -> Vec<Vec<u8>> {
             min_one_batch: true,
         };
         let slice = match log.read(from).map(|read| match read {
-            ReadyOrPendingLogRead::Ready(slice) => Ok(slice),
-            ReadyOrPendingLogRead::Pending(plan) => run(plan.run()),
+            LogRead::Ready(slice) => Ok(slice),
+            LogRead::Pending(plan) => run(plan.run()),
         }) {
             Ok(Ok(slice)) => slice,
             Ok(Err(error)) => {

@@ -4,7 +4,7 @@ use super::*;
 use crate::append::flush::LogFlushScope;
 use crate::disk::fault;
 use crate::disk::fault::InjectedDiskWriteFault;
-use crate::read::ReadyOrPendingLogRead;
+use crate::read::LogRead;
 use crate::read::offset_lookup::ListOffsetsQuery;
 use protocol::batch::{Compression, PATCHED_LEN};
 use protocol::error::ErrorCode;
@@ -310,7 +310,7 @@ impl Model {
                 min_one_batch: true,
             };
             let read = log.read(from).unwrap();
-            let hot = matches!(read, ReadyOrPendingLogRead::Ready(_));
+            let hot = matches!(read, LogRead::Ready(_));
             let slice = run(read.run()).unwrap();
             let bytes = run(slice.bytes()).unwrap();
             let before = next;

@@ -219,7 +219,7 @@ fn records_with_invalid_timestamps_are_listed() {
         }
         let sent = of_client(sent.finish().into());
         let (_place, log) = open(config.clone());
-        let error = log.check(sent, Some(NOW)).unwrap_err();
+        let error = log.check(sent.clone(), Some(NOW)).unwrap_err();
         let indexes: Vec<i32> = error
             .record_errors()
             .iter()
@@ -229,7 +229,7 @@ fn records_with_invalid_timestamps_are_listed() {
             (error.code(), indexes),
             (ErrorCode::InvalidTimestamp, vec![1, 3])
         );
-        assert!(preparation.run(Some(TimestampMs(NOW.0 - 4000))).is_ok());
+        assert!(log.check(sent, Some(TimestampMs(NOW.0 - 4000))).is_ok());
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::read::offset_lookup::{ListOffsetsQuery, TimestampAndOffset};
-use crate::read::{LogReadError, ReadyOrPendingLogRead};
+use crate::read::{LogRead, LogReadError};
 use protocol::batch::Compression;
 
 /// Three batches of ten records in each of many small segments.
@@ -144,10 +144,10 @@ fn the_byte_limit_applies_unless_one_batch_is_required() {
         min_one_batch: true,
     };
     match log.read(hot).unwrap() {
-        ReadyOrPendingLogRead::Ready(slice) => {
+        LogRead::Ready(slice) => {
             assert_eq!(slice.len, size, "hot reads end with a complete batch")
         }
-        ReadyOrPendingLogRead::Pending(_) => panic!("reads at the log's end use memory"),
+        LogRead::Pending(_) => panic!("reads at the log's end use memory"),
     }
 }
 
@@ -174,7 +174,7 @@ fn sequential_reads_use_cursors() {
             min_one_batch: true,
         };
         let read = log.read(from).unwrap();
-        *(if matches!(read, ReadyOrPendingLogRead::Ready(_)) {
+        *(if matches!(read, LogRead::Ready(_)) {
             &mut ready
         } else {
             &mut pending

@@ -30,21 +30,21 @@ use std::time::Instant;
 use bytes::Bytes;
 use logging::rate_limit::LineLimit;
 use logging::repeated;
-use node::metrics::connections::{ClientSoftware, OpenConnectionCountGuard};
+use node::metrics::connections::{ClientSoftware, ConnectionCount};
 use node::metrics::requests::QueuedRequestTimes;
 use node::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
 use node::quota::connection_throttle::ConnectionThrottle;
 use node::state::share_sessions::ConnectionId;
 use ring::event::{LocalNotify, oneshot};
-use ring::net::{BytesOrFileSliceToSend, TcpStream};
+use ring::net::{Piece, TcpStream};
 use security::principal::KafkaPrincipal;
 
-use crate::connection::authentication::{SaslAuthenticator, SaslFrameServeDecision};
-use crate::connection::dispatch::{Dispatcher, RequestAdmissionGuards};
-use crate::connection::secure::ConnectionReaderSaslState;
+use crate::connection::authentication::{SaslAuthenticator, Verdict};
+use crate::connection::dispatch::{Admission, Dispatcher};
+use crate::connection::secure::SaslState;
 use crate::connection::shard_affinity::ShardAffinity;
 use crate::handlers::{self, Pass, RequestOrdering};
-use crate::request::ConnectionCloseReason;
+use crate::request::CloseReason;
 use crate::request::frame::FrameReader;
 use crate::request::response_queue::ResponseQueue;
 use crate::shard::memory_admission::LARGE_REQUEST_BYTES;
@@ -77,14 +77,14 @@ pub struct ClientConnection {
     finished_sending: OnceCell<Instant>,
     reason: RefCell<Option<String>>,
     /// What the task that reads gets from the shard that served the connection before, or leaves for the next.
-    reader_state: Cell<Option<MovedConnectionRequestAndLogin>>,
+    reader_state: Cell<Option<ReaderState>>,
     /// The shard that continues to serve the connection.
     moves_to: Cell<Option<ShardId>>,
     throttle: ConnectionThrottle,
     /// Set by its first ShareFetch.
     share_id: Cell<Option<ConnectionId>>,
     /// `None` once the connection has ended here. Its requests may hold it for longer.
-    counted: RefCell<Option<OpenConnectionCountGuard>>,
+    counted: RefCell<Option<ConnectionCount>>,
     /// Notified when the node closes the connection, which ends a wait for a quota and a handshake.
     closed: LocalNotify,
     /// Notified when the connection has ended, so that its waiting fetches end.
@@ -102,10 +102,10 @@ pub struct MovedConnection {
     share_id: Option<ConnectionId>,
     software: ClientSoftware,
     transport: PlaintextOrTlsSocket,
-    reader_state: MovedConnectionRequestAndLogin,
+    reader_state: ReaderState,
 }
 
-struct MovedConnectionRequestAndLogin {
+struct ReaderState {
     /// Has arrived, and is served first.
     request: Bytes,
     authentication: Option<Box<SaslAuthenticator>>,
@@ -115,7 +115,7 @@ struct MovedConnectionRequestAndLogin {
 impl MovedConnection {
     /// The connection on its new shard, which first serves the request that has arrived.
     pub fn arrive(self) -> Rc<ClientConnection> {
-        let counted = OpenConnectionCountGuard::arrived(self.listener, &self.software);
+        let counted = ConnectionCount::arrived(self.listener, &self.software);
         let connection = ClientConnection::over(self.transport, self.listener, self.peer, counted);
         connection.client.set(self.client);
         connection.share_id.set(self.share_id);
@@ -127,7 +127,7 @@ impl MovedConnection {
 
 impl ClientConnection {
     pub fn new(listener: usize, peer: SocketAddr, stream: TcpStream) -> Rc<ClientConnection> {
-        let counted = OpenConnectionCountGuard::accepted(listener);
+        let counted = ConnectionCount::accepted(listener);
         ClientConnection::over(PlaintextOrTlsSocket::new(stream), listener, peer, counted)
     }
 
@@ -135,7 +135,7 @@ impl ClientConnection {
         transport: PlaintextOrTlsSocket,
         listener: usize,
         peer: SocketAddr,
-        counted: OpenConnectionCountGuard,
+        counted: ConnectionCount,
     ) -> Rc<ClientConnection> {
         Rc::new(ClientConnection {
             listener,
@@ -250,7 +250,7 @@ impl ClientConnection {
             Some(moved) => {
                 affinity = moved.affinity;
                 frames.push(moved.request);
-                ConnectionReaderSaslState::logged_in(moved.authentication)
+                SaslState::logged_in(moved.authentication)
             }
             None => self.secure(shard).await?,
         };
@@ -287,7 +287,7 @@ impl ClientConnection {
                 && self.may_move(shard)
                 && let Some(owner) = affinity.next_shard(shard, request)
             {
-                self.reader_state.set(Some(MovedConnectionRequestAndLogin {
+                self.reader_state.set(Some(ReaderState {
                     request: frames.pop()?,
                     authentication: sasl.authentication,
                     affinity,
@@ -304,7 +304,7 @@ impl ClientConnection {
         &self,
         reader: &mut FrameReader,
         frames: &mut Vec<Bytes>,
-        sasl: &ConnectionReaderSaslState<'_>,
+        sasl: &SaslState<'_>,
     ) -> Option<()> {
         if let Some(authentication) = &sasl.authentication {
             reader.set_login_size_max(authentication.frame_bytes_max());
@@ -332,20 +332,15 @@ impl ClientConnection {
     }
 
     /// Passes a frame to SASL, if the listener has it. Returns whether it is a request to serve.
-    async fn authenticate(
-        &self,
-        shard: &Shard,
-        sasl: &mut ConnectionReaderSaslState<'_>,
-        frame: &[u8],
-    ) -> bool {
+    async fn authenticate(&self, shard: &Shard, sasl: &mut SaslState<'_>, frame: &[u8]) -> bool {
         let Some(authentication) = &mut sasl.authentication else {
             return true;
         };
         let verdict = authentication.on_frame(shard, self, frame);
         match verdict.await {
-            SaslFrameServeDecision::Serve => return true,
-            SaslFrameServeDecision::Handled => {}
-            SaslFrameServeDecision::Authenticated(principal) => {
+            Verdict::Serve => return true,
+            Verdict::Handled => {}
+            Verdict::Authenticated(principal) => {
                 self.principal.replace(principal);
                 sasl.pending = None;
             }
@@ -362,48 +357,34 @@ impl ClientConnection {
         frame: &Bytes,
         times: QueuedRequestTimes,
     ) {
+        use RequestOrdering::*;
         let head = match dispatcher.read_head(frame) {
             Ok(head) => head,
-            Err(reason) => {
-                return self
-                    .responses
-                    .reserve()
-                    .fill(Err(ConnectionCloseReason(reason)));
-            }
+            Err(reason) => return self.responses.reserve().close(reason),
         };
         let weight = head.weight_bytes();
         if weight < LARGE_REQUEST_BYTES {
-            let mut admitted = RequestAdmissionGuards::default();
+            let mut admitted = Admission::default();
             let mut next_may_begin = None;
-            let order = head.order();
-            match order {
-                RequestOrdering::Free
-                | RequestOrdering::Appends
-                | RequestOrdering::AppendsAndHoldsNext
-                | RequestOrdering::Changes => {}
-                RequestOrdering::Reads => {
-                    self.responses.wait_for_responses(self.changes.get()).await
-                }
-                RequestOrdering::ReadsLogs | RequestOrdering::ChangesLogs => {
-                    let last = self.changes.get().max(self.appends.get());
-                    self.responses.wait_for_responses(last).await;
-                }
-            }
-            let number = self.responses.begun() + 1;
+            let (order, number) = (head.order(), self.responses.begun() + 1);
+            let mut after = match order {
+                Free | Appends | AppendsAndHoldsNext | Changes => 0,
+                Reads => self.changes.get(),
+                ReadsLogs | ChangesLogs => self.changes.get().max(self.appends.get()),
+            };
             if head.api.pass == Some(Pass::Fetch) {
-                self.responses
-                    .wait_for_responses(self.fetches.replace(number))
-                    .await;
+                after = after.max(self.fetches.replace(number));
             }
+            self.responses.wait_for_responses(after).await;
             match order {
-                RequestOrdering::Free | RequestOrdering::Reads | RequestOrdering::ReadsLogs => {}
-                RequestOrdering::Appends => self.appends.set(number),
-                RequestOrdering::AppendsAndHoldsNext => {
+                Free | Reads | ReadsLogs => {}
+                Appends => self.appends.set(number),
+                AppendsAndHoldsNext => {
                     self.appends.set(number);
                     let (next, receiver) = oneshot();
                     (admitted.next, next_may_begin) = (Some(next), Some(receiver));
                 }
-                RequestOrdering::Changes | RequestOrdering::ChangesLogs => self.changes.set(number),
+                Changes | ChangesLogs => self.changes.set(number),
             }
             dispatcher.begin(self, head, times, admitted);
             if let Some(next_may_begin) = next_may_begin {
@@ -415,7 +396,7 @@ impl ClientConnection {
         let permit = shard.admission.admit(weight).await;
         // Estimating the size took one pass over the frame, and decoding takes another.
         ring::yield_now().await;
-        let admitted = RequestAdmissionGuards {
+        let admitted = Admission {
             permit: Some(permit),
             next: None,
         };
@@ -426,7 +407,7 @@ impl ClientConnection {
     async fn write_responses(&self) {
         let mut responses = Vec::new();
         loop {
-            let mut pieces: Vec<BytesOrFileSliceToSend> = Vec::new();
+            let mut pieces: Vec<Piece> = Vec::new();
             let mut close = None;
             self.responses.ready(&mut responses).await;
             for queued in &mut responses {
@@ -438,7 +419,7 @@ impl ClientConnection {
                         pieces = std::mem::take(&mut response.pieces)
                     }
                     Ok(response) => pieces.append(&mut response.pieces),
-                    Err(ConnectionCloseReason(reason)) => {
+                    Err(CloseReason(reason)) => {
                         close = Some(std::mem::take(reason));
                         break;
                     }

@@ -32,15 +32,13 @@ use protocol::messages::fetch::in_frame::FetchRequest;
 use ring::event::LocalNotify;
 use slab::Slab;
 
-use self::params::{FORMAT_2_SINCE, FetchParams};
+pub(crate) use self::params::FORMAT_2_SINCE;
+use self::params::FetchParams;
 use self::read_changes::{SessionPart, ShardRead};
 use self::session_cache::SessionCache;
 use self::wait::{Due, Fetch, Then};
 use crate::authorizer::RequestAuthorizer;
-use crate::handlers::{
-    ApiDispatchTableEntry, KraftControllerForwarding, Pass, RequestMemoryEstimationMethod,
-    RequestOrdering,
-};
+use crate::handlers::{ApiRow, Forwarding, Pass, RequestOrdering, Weight};
 use crate::request::ApiRequest;
 use crate::request::response_queue::PendingResponse;
 use crate::shard::lists::Lists;
@@ -48,17 +46,15 @@ use crate::shard::services::PerShardService;
 use crate::shard::{Shard, ShardId};
 
 /// The row of Fetch in the table of APIs. It is here so that the handler is compiled with the data path.
-pub static API: ApiDispatchTableEntry = ApiDispatchTableEntry {
+pub static API: ApiRow = ApiRow {
     handler: |shard, request| {
         let authorizer = RequestAuthorizer::new(&shard, &request);
         Box::pin(in_steps::handle(shard, request, authorizer))
     },
     pass: Some(Pass::Fetch),
     order: RequestOrdering::ReadsLogs,
-    weight: RequestMemoryEstimationMethod::Elements(|decoder, version| {
-        FetchRequest::decode(decoder, version).is_ok()
-    }),
-    forwarding: KraftControllerForwarding::Never,
+    weight: Weight::Elements(|decoder, version| FetchRequest::decode(decoder, version).is_ok()),
+    forwarding: Forwarding::Never,
 };
 
 /// What one shard has of fetches: those of its connections, and its part of all sessions.
@@ -73,8 +69,6 @@ pub struct Fetches {
     /// When the shard's task looks at `deadlines` next.
     timer: Cell<Option<Instant>>,
     woken: Rc<Woken>,
-    /// The node is stopping.
-    has_ended: Cell<bool>,
 }
 
 impl PerShardService for OnceCell<Rc<Fetches>> {}
@@ -121,18 +115,18 @@ impl Fetches {
                 deadlines: RefCell::default(),
                 timer: Cell::new(None),
                 woken: Rc::default(),
-                has_ended: Cell::new(false),
             });
             ring::spawn(fetches.clone().wake_forever(shard.clone()));
+            let (woken, shard) = (fetches.woken.clone(), shard.clone());
+            ring::spawn(async move {
+                shard.until_stopping().await;
+                woken.added.notify();
+            });
             fetches
         })
     }
 
-    /// Whether [`Fetches::begin`] serves a request that is not large.
-    pub fn serves(request: &ApiRequest) -> bool {
-        request.version() >= FORMAT_2_SINCE
-    }
-
+    /// Starts a request that is not large, of a client that supports batches.
     pub fn begin(
         self: &Rc<Self>,
         shard: &Rc<Shard>,

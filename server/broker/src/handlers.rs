@@ -29,7 +29,7 @@ pub trait Handlers {
         node: &SharedNodeState,
         key: ApiKey,
         version: i16,
-    ) -> Result<ApiDispatchTableEntry, String>;
+    ) -> Result<ApiRow, String>;
 
     /// The response to ApiVersions, which clients also get before they have authenticated.
     fn api_versions(
@@ -84,15 +84,15 @@ pub type RunningRequestHandler = Pin<Box<dyn Future<Output = RequestOutcome>>>;
 
 /// The properties of an API that clients may call.
 #[derive(Clone, Copy)]
-pub struct ApiDispatchTableEntry {
+pub struct ApiRow {
     pub handler: RequestHandler,
     /// What serves its usual requests without a task, in place of the handler.
     pub pass: Option<Pass>,
     /// The earlier requests of the connection that it waits for.
     pub order: RequestOrdering,
     /// How its memory is estimated.
-    pub weight: RequestMemoryEstimationMethod,
-    pub forwarding: KraftControllerForwarding,
+    pub weight: Weight,
+    pub forwarding: Forwarding,
 }
 
 /// The parts of the data path that serve requests in one pass over lists.
@@ -104,7 +104,7 @@ pub enum Pass {
 
 /// The basis for estimating the memory of a request.
 #[derive(Clone, Copy)]
-pub enum RequestMemoryEstimationMethod {
+pub enum Weight {
     /// The number of its elements: its arrays stay in the frame and are read from there.
     Elements(fn(&mut WireDecoder<'_>, i16) -> bool),
     /// The size of its frame, since it is decoded completely.
@@ -134,10 +134,10 @@ pub enum RequestOrdering {
     ChangesLogs,
 }
 
-impl ApiDispatchTableEntry {
+impl ApiRow {
     /// Starts serving a request, here or at the KRaft controller.
     pub fn start(&self, shard: Rc<Shard>, request: ApiRequest) -> RunningRequestHandler {
-        if let KraftControllerForwarding::Whole(error_response) = self.forwarding
+        if let Forwarding::Whole(error_response) = self.forwarding
             && let Some(status) = shard.node.kraft_control().cloned()
         {
             return of(&shard).forward(shard, status, request, error_response);
@@ -146,12 +146,12 @@ impl ApiDispatchTableEntry {
     }
 
     pub fn forwarded(mut self, error_response: ErrorResponseFn) -> Self {
-        self.forwarding = KraftControllerForwarding::Whole(error_response);
+        self.forwarding = Forwarding::Whole(error_response);
         self
     }
 
     pub fn forwarded_by_handler(mut self) -> Self {
-        self.forwarding = KraftControllerForwarding::ByHandler;
+        self.forwarding = Forwarding::ByHandler;
         self
     }
 }
@@ -161,7 +161,7 @@ pub type ErrorResponseFn = fn(&ApiRequest, ErrorCode) -> RequestOutcome;
 
 /// What happens to the requests of an API under a KRaft controller.
 #[derive(Clone, Copy)]
-pub enum KraftControllerForwarding {
+pub enum Forwarding {
     Never,
     /// They are forwarded in place of the handler and of its check of access.
     Whole(ErrorResponseFn),

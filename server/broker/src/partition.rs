@@ -51,7 +51,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::partition::result_collector::ResultCollector;
-use crate::partition::unflushed_writes::LogWritesAwaitingFlush;
+use crate::partition::unflushed_writes::UnflushedWrites;
 use admit_acks_all::LastAppendRejection;
 use append_as_leader::ValidationQueue;
 use config::topic_log::{DownConversionSettings, TopicSettings};
@@ -72,7 +72,7 @@ use replica_metrics::PartitionReassignmentMetricState;
 use replication::ReplicaRole;
 use ring::event::LocalNotify;
 use stalled_disk::DiskOperations;
-use task_states::{LogCleanupTaskState, LogFlushTaskState, LogWriteTaskState};
+use task_states::{Cleaner, Flusher, Writer};
 use throttled_replicas::ReplicaThrottleFlags;
 use waiting_fetches::WaitingFetches;
 use write_failures::LogWriteFailurePeriod;
@@ -174,17 +174,17 @@ pub struct Partition {
     /// Those of its topic on this shard.
     pub counters: Rc<TopicCounters>,
     pub restoration: restoration::Restoration,
-    state: RefCell<PartitionMutableState>,
+    state: RefCell<PartitionState>,
     log_writer: Rc<LogWriter>,
     /// Notified when a task has ended its turn, so that a condition of [`Partition::wait_until`] may hold.
     task_ended: LocalNotify,
-    /// Notified when the number of waiting appends reaches that in [`LogFlushTaskState::Lingering`].
+    /// Notified when the number of waiting appends reaches that in [`Flusher::Lingering`].
     linger_ended: LocalNotify,
     /// See [`watched`].
     is_watched: Cell<bool>,
 }
 
-struct PartitionMutableState {
+struct PartitionState {
     log: PartitionLogHolder,
     role: ReplicaRole,
     reassignment: PartitionReassignmentMetricState,
@@ -202,9 +202,9 @@ struct PartitionMutableState {
     conversion: DownConversionSettings,
     throttled: ReplicaThrottleFlags,
     arriving: ValidationQueue,
-    writer: LogWriteTaskState,
-    flusher: LogFlushTaskState,
-    cleaner: LogCleanupTaskState,
+    writer: Writer,
+    flusher: Flusher,
+    cleaner: Cleaner,
     /// `flush.ms` has passed since a write.
     flush_wanted: bool,
     /// See [`Partition::release_space`].
@@ -214,7 +214,7 @@ struct PartitionMutableState {
     /// The log is being moved to another directory.
     moving: bool,
     /// Writes whose appends are acknowledged after a flush.
-    unflushed: LogWritesAwaitingFlush,
+    unflushed: UnflushedWrites,
     appends: UnacknowledgedAppends,
     deletions: DeleteRecordsPurgatory,
     fetches: WaitingFetches,
@@ -241,7 +241,7 @@ impl Partition {
         let high_watermark = opening.high_watermark.unwrap_or(start).clamp(start, end);
         let min_insync_replicas = settings.min_insync_replicas;
         let counters = TopicCounters::of(key.topic_id);
-        let state = PartitionMutableState {
+        let state = PartitionState {
             log: PartitionLogHolder::new(log),
             role: role::role_of(me, metadata, high_watermark, end, min_insync_replicas),
             min_insync_replicas,
@@ -255,14 +255,14 @@ impl Partition {
             conversion: settings.conversion,
             throttled: ReplicaThrottleFlags::new(&settings.throttled, &key),
             arriving: ValidationQueue::default(),
-            writer: LogWriteTaskState::default(),
-            flusher: LogFlushTaskState::default(),
-            cleaner: LogCleanupTaskState::default(),
+            writer: Writer::default(),
+            flusher: Flusher::default(),
+            cleaner: Cleaner::default(),
             flush_wanted: false,
             release_wanted: false,
             flush_timer: false,
             moving: false,
-            unflushed: LogWritesAwaitingFlush::default(),
+            unflushed: UnflushedWrites::default(),
             appends: UnacknowledgedAppends::new(counters.clone()),
             deletions: DeleteRecordsPurgatory::default(),
             fetches: WaitingFetches::default(),
@@ -340,7 +340,7 @@ impl Partition {
 
     /// Waits until `holds` returns true. It may depend on the writer, the flusher, the cleaner, the preparation
     /// of appends, and on whether the log is lent.
-    async fn wait_until(&self, mut holds: impl FnMut(&mut PartitionMutableState) -> bool) {
+    async fn wait_until(&self, mut holds: impl FnMut(&mut PartitionState) -> bool) {
         while !holds(&mut self.state.borrow_mut()) {
             self.task_ended.wait().await;
         }

@@ -14,7 +14,7 @@ use protocol::ids::BrokerId;
 use protocol::wire::{EncodeError, WireEncoder};
 
 use crate::outbound::connection::{
-    BrokerConnectionError, BrokerConnectionWithApiVersions, UndecodedInterBrokerResponse,
+    BrokerConnectionError, BrokerConnectionWithApiVersions, ResponseFrame,
 };
 use crate::outbound::endpoint::endpoint_of;
 use crate::shard::Shard;
@@ -52,7 +52,7 @@ impl Peers {
         broker: BrokerId,
         (api, versions): (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<UndecodedInterBrokerResponse, PeerError> {
+    ) -> Result<ResponseFrame, PeerError> {
         let response = self
             .try_send_request(shard, broker, (api, versions), encode)
             .await;
@@ -81,7 +81,7 @@ impl Peers {
         broker: BrokerId,
         (api, versions): (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<UndecodedInterBrokerResponse, PeerError> {
+    ) -> Result<ResponseFrame, PeerError> {
         let known = self.connected.borrow().get(&(broker, api)).cloned();
         let peer = match known.filter(|peer| !peer.connection.is_closed()) {
             Some(peer) => peer,

@@ -28,10 +28,7 @@ use slab::Slab;
 
 use self::check::Checker;
 use crate::authorizer::RequestAuthorizer;
-use crate::handlers::{
-    ApiDispatchTableEntry, KraftControllerForwarding, Pass, RequestMemoryEstimationMethod,
-    RequestOrdering,
-};
+use crate::handlers::{ApiRow, Forwarding, Pass, RequestOrdering, Weight};
 use crate::partition::{Acks, AppendOutcome, AppendOutcomes, DelayedProduce};
 use crate::request::ApiRequest;
 use crate::request::response_queue::PendingResponse;
@@ -44,17 +41,15 @@ use crate::shard_requests::append_records::PartitionToAppend;
 const SPARE_OUTCOMES_MAX: usize = 16 * 1024;
 
 /// The row of Produce in the table of APIs. It is here so that the handler is compiled with the data path.
-pub static API: ApiDispatchTableEntry = ApiDispatchTableEntry {
+pub static API: ApiRow = ApiRow {
     handler: |shard, request| {
         let authorizer = RequestAuthorizer::new(&shard, &request);
         Box::pin(in_steps::handle(shard, request, authorizer))
     },
     pass: Some(Pass::Produce),
     order: RequestOrdering::Appends,
-    weight: RequestMemoryEstimationMethod::Elements(|decoder, version| {
-        ProduceRequest::decode(decoder, version).is_ok()
-    }),
-    forwarding: KraftControllerForwarding::Never,
+    weight: Weight::Elements(|decoder, version| ProduceRequest::decode(decoder, version).is_ok()),
+    forwarding: Forwarding::Never,
 };
 
 /// The produce requests of one shard's connections.
@@ -120,13 +115,9 @@ impl Produces {
         let authorizer = RequestAuthorizer::new(shard, &request);
         let mut checker = Checker::new(shard, &request, &authorizer, &body);
         let mut count = 0;
-        for part in body
-            .topic_data
-            .iter()
-            .flat_map(|it| it.partition_data.iter())
-        {
-            checker.find_transaction(&part);
-            count += 1;
+        for topic in body.topic_data.iter() {
+            count += topic.partition_data.len();
+            (topic.partition_data.iter()).for_each(|part| checker.find_transaction(&part));
         }
         let key = self.add_waiting(count);
         let (mut number, stall_max) = (0, shard.node.directories.stall_max());

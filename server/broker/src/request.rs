@@ -8,19 +8,19 @@ use std::cell::Cell;
 use std::net::SocketAddr;
 
 use bytes::{Buf, Bytes};
-use node::metrics::requests::{HandlerMetricLabelAndRemoteTime, count_error_codes};
+use node::metrics::requests::{HandlerNotes, count_error_codes};
 use node::quota::request_quotas::QuotasOfRequest;
 use node::state::share_sessions::ConnectionId;
 use protocol::api::ApiKey;
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{DecodeError, EncodeError, EncodedFrame, WireDecoder, WireEncoder};
-use ring::buffer::BufferPoolAccountingGuard;
+use ring::buffer::MemoryCharge;
 use ring::event::OneshotSender;
-use ring::net::BytesOrFileSliceToSend;
+use ring::net::Piece;
 use security::principal::KafkaPrincipal;
 
 use crate::shard::Shard;
-use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, LargeRequestMemoryPermit};
+use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, MemoryPermit};
 
 /// The size at the beginning of a frame.
 pub const SIZE_PREFIX_BYTES: usize = 4;
@@ -50,26 +50,26 @@ pub fn budget_bytes(frame_bytes: usize) -> usize {
 }
 
 /// What a handler returns.
-pub type RequestOutcome = Result<EncodedResponse, ConnectionCloseReason>;
+pub type RequestOutcome = Result<EncodedResponse, CloseReason>;
 
 /// A response that can be sent.
 pub struct EncodedResponse {
     /// Its data and file slices, including the size prefix. There are none if the request has no response (a produce
     /// request with acks=0).
-    pub pieces: Vec<BytesOrFileSliceToSend>,
-    pub metrics: HandlerMetricLabelAndRemoteTime,
+    pub pieces: Vec<Piece>,
+    pub metrics: HandlerNotes,
 }
 
 impl EncodedResponse {
     /// A response about which no handler has noted anything.
-    pub fn new(pieces: Vec<BytesOrFileSliceToSend>) -> EncodedResponse {
-        let metrics = HandlerMetricLabelAndRemoteTime::default();
+    pub fn new(pieces: Vec<Piece>) -> EncodedResponse {
+        let metrics = HandlerNotes::default();
         EncodedResponse { pieces, metrics }
     }
 }
 
 /// Why a request closes its connection, after earlier responses are sent. It is logged.
-pub struct ConnectionCloseReason(pub String);
+pub struct CloseReason(pub String);
 
 /// A request with a valid header and a supported version.
 pub struct ApiRequest {
@@ -92,9 +92,9 @@ pub struct ApiRequest {
     /// Counts the request, and sets the throttle time of its response.
     pub quotas: QuotasOfRequest,
     /// Returned with the response.
-    pub metrics: HandlerMetricLabelAndRemoteTime,
+    pub metrics: HandlerNotes,
     /// The permit of a large request, held until its response is sent.
-    pub permit: Cell<Option<LargeRequestMemoryPermit>>,
+    pub permit: Cell<Option<MemoryPermit>>,
     /// Dropped when the next request of the connection may start, if that waits for this one.
     pub next: Cell<Option<OneshotSender<()>>>,
 }
@@ -127,7 +127,7 @@ impl ApiRequest {
     pub fn body<'a, T>(
         &'a self,
         decode: impl FnOnce(&mut WireDecoder<'a>, i16) -> Result<T, DecodeError>,
-    ) -> Result<T, ConnectionCloseReason> {
+    ) -> Result<T, CloseReason> {
         let budget = budget_bytes(self.frame.len());
         let mut decoder = WireDecoder::with_weights(
             &self.frame[self.body_at..],
@@ -138,9 +138,9 @@ impl ApiRequest {
         decode(&mut decoder, self.api_version).map_err(|error| self.undecodable(&error))
     }
 
-    fn undecodable(&self, error: &DecodeError) -> ConnectionCloseReason {
+    fn undecodable(&self, error: &DecodeError) -> CloseReason {
         let (api, version) = (self.api, self.api_version);
-        ConnectionCloseReason(format!(
+        CloseReason(format!(
             "{api:?} version {version} cannot be decoded: {error}"
         ))
     }
@@ -150,7 +150,7 @@ impl ApiRequest {
     pub async fn body_from_peer<T: Send + 'static>(
         &self,
         decode: impl FnOnce(&mut WireDecoder<'_>, i16) -> Result<T, DecodeError> + Send + 'static,
-    ) -> Result<T, ConnectionCloseReason> {
+    ) -> Result<T, CloseReason> {
         let (body, version) = (self.frame.slice(self.body_at..), self.api_version);
         let decoded = ring::compute(move || decode(&mut WireDecoder::from_peer(&body), version));
         decoded.await.map_err(|error| self.undecodable(&error))
@@ -170,7 +170,7 @@ impl ApiRequest {
         &self,
         body: &T,
         encode: impl FnOnce(&T, &mut WireEncoder, i16) -> Result<(), EncodeError>,
-        slice: impl FnMut(u64, &mut Vec<BytesOrFileSliceToSend>),
+        slice: impl FnMut(u64, &mut Vec<Piece>),
     ) -> RequestOutcome {
         let mut encoder = self.begin_response();
         // The encoder keeps the first error.
@@ -206,7 +206,7 @@ impl ApiRequest {
     pub fn finish_response_with_slices(
         &self,
         mut encoder: WireEncoder,
-        slice: impl FnMut(u64, &mut Vec<BytesOrFileSliceToSend>),
+        slice: impl FnMut(u64, &mut Vec<Piece>),
     ) -> RequestOutcome {
         self.quotas.complete(&mut encoder);
         let fits = i32::try_from(encoder.wire_len()).map_err(|_| EncodeError::TooLong);
@@ -222,7 +222,7 @@ impl ApiRequest {
                 let (api, version) = (self.api, self.api_version);
                 tracing::error!(?api, version, %error, "could not encode a reply");
                 let reason = format!("{api:?} version {version} reply: {error}");
-                Err(ConnectionCloseReason(reason))
+                Err(CloseReason(reason))
             }
         }
     }
@@ -246,8 +246,8 @@ impl ApiRequest {
 /// The encoded response, which counts as used memory until it is sent.
 struct AccountedBytes {
     bytes: Vec<u8>,
-    _permit: Option<LargeRequestMemoryPermit>,
-    _charge: Option<BufferPoolAccountingGuard>,
+    _permit: Option<MemoryPermit>,
+    _charge: Option<MemoryCharge>,
 }
 
 impl AsRef<[u8]> for AccountedBytes {
@@ -257,7 +257,7 @@ impl AsRef<[u8]> for AccountedBytes {
 }
 
 /// Converts an encoded response. The memory of small ones is not counted.
-pub(crate) fn held(bytes: Vec<u8>, mut permit: Option<LargeRequestMemoryPermit>) -> Bytes {
+pub(crate) fn held(bytes: Vec<u8>, mut permit: Option<MemoryPermit>) -> Bytes {
     if bytes.capacity() < CHARGED_BYTES_MIN && permit.is_none() {
         return Bytes::from(bytes);
     }
@@ -266,7 +266,7 @@ pub(crate) fn held(bytes: Vec<u8>, mut permit: Option<LargeRequestMemoryPermit>)
             permit.resize(bytes.capacity());
             None
         }
-        None => Some(BufferPoolAccountingGuard::new(bytes.capacity())),
+        None => Some(MemoryCharge::new(bytes.capacity())),
     };
     Bytes::from_owner(AccountedBytes {
         bytes,
@@ -277,15 +277,15 @@ pub(crate) fn held(bytes: Vec<u8>, mut permit: Option<LargeRequestMemoryPermit>)
 
 /// Unlike a closure it has one type in all responses, so that they share the code that completes them.
 #[allow(clippy::ptr_arg, reason = "others add to the list")]
-fn no_slice(_token: u64, _pieces: &mut Vec<BytesOrFileSliceToSend>) {
+fn no_slice(_token: u64, _pieces: &mut Vec<Piece>) {
     unreachable!("this response has no file slices")
 }
 
 fn pieces(
     encoded: EncodedFrame,
-    mut slice: impl FnMut(u64, &mut Vec<BytesOrFileSliceToSend>),
-    permit: Option<LargeRequestMemoryPermit>,
-) -> Vec<BytesOrFileSliceToSend> {
+    mut slice: impl FnMut(u64, &mut Vec<Piece>),
+    permit: Option<MemoryPermit>,
+) -> Vec<Piece> {
     let EncodedFrame { mut bytes, splices } = encoded;
     let external: usize = splices.iter().map(|splice| splice.len as usize).sum();
     let size = (bytes.len() + external - SIZE_PREFIX_BYTES) as i32;
@@ -295,14 +295,14 @@ fn pieces(
     let mut at = 0;
     for splice in splices {
         if splice.at > at {
-            pieces.push(BytesOrFileSliceToSend::Bytes(bytes.slice(at..splice.at)));
+            pieces.push(Piece::Bytes(bytes.slice(at..splice.at)));
             at = splice.at;
         }
         slice(splice.token, &mut pieces);
     }
     if at < bytes.len() {
         bytes.advance(at);
-        pieces.push(BytesOrFileSliceToSend::Bytes(bytes));
+        pieces.push(Piece::Bytes(bytes));
     }
     pieces
 }

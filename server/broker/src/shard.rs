@@ -46,7 +46,7 @@ use crate::partition::Partition;
 use crate::partition::log_writer::LogWriter;
 use crate::shard::acl_cache::AclCache;
 use crate::shard::isr_changes::ProposedIsrChanges;
-use crate::shard::memory_admission::{ExceedMemoryLimitPermit, LargeRequestMemoryQueue};
+use crate::shard::memory_admission::{ExceedPermit, LargeRequestMemoryQueue};
 use crate::shard::messaging::ShardOutbox;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::routes::Routes;
@@ -103,6 +103,7 @@ pub struct Shard {
     services: PerShardServiceRegistry,
     hooks: &'static [&'static dyn ReplicaRoleChangeListener],
     stopping: Cell<bool>,
+    stop_began: LocalNotify,
 }
 
 impl Shard {
@@ -146,6 +147,7 @@ impl Shard {
             services,
             hooks,
             stopping: Cell::new(false),
+            stop_began: LocalNotify::new(),
         })
     }
 
@@ -203,9 +205,16 @@ impl Shard {
         }
     }
 
-    /// Makes the shard reject new work.
+    /// Makes the shard reject new work, and ends the waits of fetches.
     pub fn stop(&self) {
         self.stopping.set(true);
+        self.stop_began.notify();
+    }
+
+    pub async fn until_stopping(&self) {
+        while !self.is_stopping() {
+            self.stop_began.wait().await;
+        }
     }
 
     /// Runs `work` on shard `to`: at once if that is this shard, otherwise when its mailbox is
@@ -227,7 +236,7 @@ impl Shard {
         &self,
         is_partial: bool,
         holds: impl Fn() -> bool,
-        priority: &mut Option<ExceedMemoryLimitPermit>,
+        priority: &mut Option<ExceedPermit>,
     ) {
         let pool = ring::buffer::pool();
         let begin = ring::timer::now();

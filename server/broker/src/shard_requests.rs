@@ -4,7 +4,6 @@
 pub mod append_records;
 pub mod delete_records;
 pub mod fetch_records;
-pub mod fetch_wakeups;
 pub(crate) mod leader_throttle;
 pub mod offset_lookup;
 pub mod readable_replicas;

@@ -22,7 +22,7 @@ use crate::handlers;
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{AppendErrorDetails, AppendOutcome};
 use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseAddress, ShardResponseSender};
+use crate::shard::messaging::{Responder, ShardRequest, ShardResponseAddress};
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
 use crate::transaction::ProduceTransaction;
@@ -31,7 +31,7 @@ use crate::transaction::ProduceTransaction;
 const NO_SEQUENCE: i32 = -1;
 
 /// The result of the first attempt to append a batch.
-enum TxnAppendFirstAttemptResult {
+enum Attempt {
     /// The batch was rejected before it was sent to a shard.
     Ended(AppendOutcome),
     /// The batch is being appended. The outcome is among those promised by the shard request with this
@@ -61,7 +61,7 @@ pub async fn append(
     placed: impl FnOnce(),
 ) -> Vec<AppendOutcome> {
     let mut promised = Vec::new();
-    let attempts = scatter.map_results(TxnAppendFirstAttemptResult::Ended);
+    let attempts = scatter.map_results(Attempt::Ended);
     let attempts = attempts.gather(shard, |partitions| {
         let (outcomes, pending) = shard.promise();
         promised.push(pending);
@@ -80,20 +80,15 @@ pub async fn append(
     let mut again = PartitionsByShard::default();
     for (attempt, rejection) in attempts.into_iter().zip(rejections) {
         placed_by.push(match attempt {
-            TxnAppendFirstAttemptResult::Appending(number) => Some(number),
-            TxnAppendFirstAttemptResult::Ended(_) | TxnAppendFirstAttemptResult::Unverified(_) => {
-                None
-            }
+            Attempt::Appending(number) => Some(number),
+            Attempt::Ended(_) | Attempt::Unverified(_) => None,
         });
         match (attempt, rejection) {
-            (TxnAppendFirstAttemptResult::Appending(_), _) => {}
-            (TxnAppendFirstAttemptResult::Ended(outcome), _)
-            | (TxnAppendFirstAttemptResult::Unverified(_), Some(outcome)) => {
+            (Attempt::Appending(_), _) => {}
+            (Attempt::Ended(outcome), _) | (Attempt::Unverified(_), Some(outcome)) => {
                 again.add_result(outcome);
             }
-            (TxnAppendFirstAttemptResult::Unverified(part), None) => {
-                again.add(shard.owner(&part.key), part)
-            }
+            (Attempt::Unverified(part), None) => again.add(shard.owner(&part.key), part),
         }
     }
     let again = again.send_requests(shard, shard_request);
@@ -120,11 +115,11 @@ pub async fn append(
 async fn rejections(
     shard: &Rc<Shard>,
     transaction: &ProduceTransaction,
-    attempts: &[TxnAppendFirstAttemptResult],
+    attempts: &[Attempt],
 ) -> Vec<Option<AppendOutcome>> {
     let image = shard.image();
-    let name = |attempt: &TxnAppendFirstAttemptResult| {
-        let TxnAppendFirstAttemptResult::Unverified(part) = attempt else {
+    let name = |attempt: &Attempt| {
+        let Attempt::Unverified(part) = attempt else {
             return None;
         };
         let topic = image.topic_by_id(part.key.topic_id)?;
@@ -140,7 +135,7 @@ async fn rejections(
     let verified = handlers::of(shard)
         .verify_transaction(shard, transaction, names)
         .await;
-    let rejection = |attempt: &TxnAppendFirstAttemptResult| {
+    let rejection = |attempt: &Attempt| {
         let name = name(attempt)?;
         match &verified {
             Err(error) => Some(rejected(transaction, *error)),
@@ -190,21 +185,21 @@ fn rejected(transaction: &ProduceTransaction, error: ErrorCode) -> AppendOutcome
 }
 
 impl ShardRequest for TxnAppendShardRequest {
-    type Response = Vec<TxnAppendFirstAttemptResult>;
+    type Response = Vec<Attempt>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<TxnAppendFirstAttemptResult>>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<Attempt>>) {
         let mut shard_request = self.partitions;
         let mut attempts = Vec::with_capacity(shard_request.partitions.len());
         let mut verified = Vec::new();
         for part in std::mem::take(&mut shard_request.partitions) {
             attempts.push(match guard_of(shard, &part, self.version) {
-                Some(guard) => TxnAppendFirstAttemptResult::Unverified(PartitionToAppend {
+                Some(guard) => Attempt::Unverified(PartitionToAppend {
                     origin: AppendOrigin::Guarded(guard),
                     ..part
                 }),
                 None => {
                     verified.push(part);
-                    TxnAppendFirstAttemptResult::Appending(self.number)
+                    Attempt::Appending(self.number)
                 }
             });
         }
@@ -253,7 +248,7 @@ pub struct BeginTxnVerificationShardRequest {
 impl ShardRequest for BeginTxnVerificationShardRequest {
     type Response = Result<Option<VerificationGuard>, ErrorCode>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let partition = shard.partition(&self.key);
         let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower);
         done.put(partition.and_then(|partition| {

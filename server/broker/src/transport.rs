@@ -17,7 +17,7 @@ use std::cell::OnceCell;
 use std::io;
 
 use bytes::Bytes;
-use ring::net::{BytesOrFileSliceToSend, TcpStream};
+use ring::net::{Piece, TcpStream};
 use security::tls::{TlsFailure, TlsPeerRole};
 
 use crate::request::frame::{FrameError, FrameReader};
@@ -76,12 +76,9 @@ impl PlaintextOrTlsSocket {
     }
 
     /// Sends all `pieces`, in order. After an error the transport must be closed.
-    pub async fn send_pieces(
-        &self,
-        pieces: Vec<BytesOrFileSliceToSend>,
-    ) -> Result<(), TransportError> {
+    pub async fn send_pieces(&self, pieces: Vec<Piece>) -> Result<(), TransportError> {
         for piece in &pieces {
-            if let BytesOrFileSliceToSend::File {
+            if let Piece::File {
                 file,
                 position,
                 len,

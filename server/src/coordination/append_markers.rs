@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use broker::partition::result_collector::ResultCollector;
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard_requests::split_by_shard::PartitionsByShard;
 use bytes::Bytes;
 use coordinator::state_machine::ProducerIdAndEpoch;
@@ -68,7 +68,7 @@ pub async fn write<'a>(
 impl ShardRequest for AppendTxnMarkersShardRequest {
     type Response = Vec<ErrorCode>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<ErrorCode>>) {
         let gather = ResultCollector::new(self.markers.len(), |errors| done.put(errors));
         for (slot, (marker, key)) in self.markers.into_iter().enumerate() {
             let hosted = shard.hosted(&key);

@@ -9,7 +9,7 @@ use std::io;
 use std::rc::Rc;
 
 use coordinator::state_machine::{CoordinatorReplayBatchMetadata, ProducerIdAndEpoch};
-use engine::{LogReadRange, ReadyOrPendingLogRead, TopicPartition};
+use engine::{LogRead, LogReadRange, TopicPartition};
 use protocol::batch::control::EndTransactionMarker;
 use protocol::batch::{BatchError, BatchView};
 use protocol::ids::{Offset, TimestampMs};
@@ -52,8 +52,8 @@ pub async fn replay<C: HostedCoordinatorStateMachine>(
     };
     while let Some(read) = loading.plan()? {
         let slice = match read {
-            ReadyOrPendingLogRead::Ready(slice) => slice,
-            ReadyOrPendingLogRead::Pending(plan) => plan.run().await?,
+            LogRead::Ready(slice) => slice,
+            LogRead::Pending(plan) => plan.run().await?,
         };
         if slice.is_empty() {
             // The records were removed by compaction. New ones may have been appended since.
@@ -78,7 +78,7 @@ struct CoordinatorLoader<'a, C: HostedCoordinatorStateMachine> {
 
 impl<C: HostedCoordinatorStateMachine> CoordinatorLoader<'_, C> {
     /// Returns the next read, or `None` at the end of the log.
-    fn plan(&mut self) -> Result<Option<ReadyOrPendingLogRead>, CoordinatorLoadError> {
+    fn plan(&mut self) -> Result<Option<LogRead>, CoordinatorLoadError> {
         if self.driver.has_ended() {
             return Ok(None);
         }

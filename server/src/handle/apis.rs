@@ -13,10 +13,7 @@
 //! A row with `forwarded` is served by the KRaft controller if the broker has one (`forward`).
 
 use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use broker::handlers::{
-    ApiDispatchTableEntry, KraftControllerForwarding, RequestMemoryEstimationMethod,
-    RequestOrdering,
-};
+use broker::handlers::{ApiRow, Forwarding, RequestOrdering, Weight};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::messages::alter_configs::in_frame::AlterConfigsRequest;
@@ -61,26 +58,24 @@ macro_rules! authorized {
 pub(super) use authorized;
 
 /// Returns the row of an API, or `None` if no broker serves it.
-pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
+pub fn api(key: ApiKey) -> Option<ApiRow> {
     macro_rules! api {
         ($handler:path, $order:ident, $access:ident $(($($right:tt)*))? $(, $in_frame:path)?) => {
-            ApiDispatchTableEntry {
+            ApiRow {
                 handler: authorized!($handler, $access $(($($right)*))?),
                 pass: None,
                 order: RequestOrdering::$order,
                 weight: weight!($($in_frame)?),
-                forwarding: KraftControllerForwarding::Never,
+                forwarding: Forwarding::Never,
             }
         };
     }
     macro_rules! weight {
         () => {
-            RequestMemoryEstimationMethod::Bytes
+            Weight::Bytes
         };
         ($request:path) => {
-            RequestMemoryEstimationMethod::Elements(|decoder, version| {
-                <$request>::decode(decoder, version).is_ok()
-            })
+            Weight::Elements(|decoder, version| <$request>::decode(decoder, version).is_ok())
         };
     }
     Some(match key {

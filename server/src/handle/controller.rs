@@ -6,10 +6,7 @@ mod voters;
 
 use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use broker::connection::authentication::stale_login::{NOT_CAUGHT_UP, forms_quorum, is_open};
-use broker::handlers::{
-    ApiDispatchTableEntry, KraftControllerForwarding, RequestMemoryEstimationMethod,
-    RequestOrdering,
-};
+use broker::handlers::{ApiRow, Forwarding, RequestOrdering, Weight};
 use broker::shard::Shard;
 use cluster::kraft::voter::KraftVoterHandle;
 use controller::image::METADATA_VERSION;
@@ -22,15 +19,15 @@ use super::enabled_apis::is_forwarded;
 use super::error_responses;
 
 /// Returns the row of an API that a controller serves with a handler of its own.
-pub fn own_api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
+pub fn own_api(key: ApiKey) -> Option<ApiRow> {
     macro_rules! api {
         ($handler:path, $($access:tt)*) => {
-            ApiDispatchTableEntry {
+            ApiRow {
                 handler: authorized!($handler, $($access)*),
                 pass: None,
                 order: RequestOrdering::Free,
-                weight: RequestMemoryEstimationMethod::Bytes,
-                forwarding: KraftControllerForwarding::Never,
+                weight: Weight::Bytes,
+                forwarding: Forwarding::Never,
             }
         };
     }

@@ -1,6 +1,6 @@
 //! Which APIs of the table a node serves in its mode, and in which versions.
 
-use broker::handlers::{ApiDispatchTableEntry, KraftControllerForwarding};
+use broker::handlers::{ApiRow, Forwarding};
 use node::SharedNodeState;
 use protocol::api::{API_TABLE, ApiKey, ApiSpec};
 use protocol::messages::api_versions::ApiVersion;
@@ -10,16 +10,12 @@ use crate::handle::cluster::api_versions;
 use crate::handle::controller;
 
 /// The row of an API that any kind of node serves.
-fn of_any_node(key: ApiKey) -> Option<ApiDispatchTableEntry> {
+fn of_any_node(key: ApiKey) -> Option<ApiRow> {
     api(key).or_else(|| controller::own_api(key))
 }
 
 /// The row with which the node serves a request, or the reason for closing the connection.
-pub fn select(
-    node: &SharedNodeState,
-    key: ApiKey,
-    version: i16,
-) -> Result<ApiDispatchTableEntry, String> {
+pub fn select(node: &SharedNodeState, key: ApiKey, version: i16) -> Result<ApiRow, String> {
     let disabled = || format!("API key {} ({key:?}) is not enabled", key.code());
     let unsupported = || format!("{key:?} version {version} is not supported");
     let mut api = of_any_node(key).ok_or_else(disabled)?;
@@ -42,13 +38,11 @@ pub fn select(
         return Err(unsupported());
     }
     let of_controller = node.is_kraft_controller().then(|| controller::own_api(key));
-    Ok(of_controller
-        .flatten()
-        .map_or(api, |own| ApiDispatchTableEntry {
-            order: api.order,
-            weight: api.weight,
-            ..own
-        }))
+    Ok(of_controller.flatten().map_or(api, |own| ApiRow {
+        order: api.order,
+        weight: api.weight,
+        ..own
+    }))
 }
 
 /// Whether the node serves an API: a broker in ZooKeeper mode has the APIs of Kafka in that mode,
@@ -109,7 +103,7 @@ pub fn all_versions(spec: &ApiSpec) -> ApiVersion {
 
 /// Whether requests of the API may travel in an Envelope.
 pub fn is_forwarded(key: ApiKey) -> bool {
-    api(key).is_some_and(|row| !matches!(row.forwarding, KraftControllerForwarding::Never))
+    api(key).is_some_and(|row| !matches!(row.forwarding, Forwarding::Never))
 }
 
 fn intersection(spec: &ApiSpec, others: &[ApiVersion]) -> Option<ApiVersion> {

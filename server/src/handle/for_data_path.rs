@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use broker::handlers::{ApiDispatchTableEntry, ErrorResponseFn, Handlers, RunningRequestHandler};
+use broker::handlers::{ApiRow, ErrorResponseFn, Handlers, RunningRequestHandler};
 use broker::request::ApiRequest;
 use broker::shard::Shard;
 use broker::transaction::{ProduceTransaction, Verification};
@@ -30,7 +30,7 @@ impl Handlers for ServerHandlers {
         node: &SharedNodeState,
         key: ApiKey,
         version: i16,
-    ) -> Result<ApiDispatchTableEntry, String> {
+    ) -> Result<ApiRow, String> {
         enabled_apis::select(node, key, version)
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use broker::handlers::{ErrorResponseFn, RequestOrdering};
 use broker::outbound::connection::BrokerConnectionError;
-use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use broker::request::{ApiRequest, CloseReason, RequestOutcome};
 use broker::shard::Shard;
 use bytes::Bytes;
 use cluster::inter_broker::forwarding::envelope::EnvelopedClientRequest;
@@ -41,7 +41,7 @@ pub async fn whole(
         Err(error @ (ForwardingError::UnsupportedVersion | ForwardingError::TooLarge(_))) => {
             let (api, version) = (request.api, request.version());
             let reason = format!("{api:?} version {version} cannot be forwarded: {error}");
-            Err(ConnectionCloseReason(reason))
+            Err(CloseReason(reason))
         }
         Err(error) => {
             log_failure(request, &error);

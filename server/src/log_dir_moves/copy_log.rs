@@ -16,8 +16,8 @@ use broker::shard::Shard;
 use engine::append::AppendError;
 use engine::log::Log;
 use engine::{
-    FutureLogChunk, FutureLogCopyError, FutureLogSwapError, LogReadError, LogReadRange,
-    PlannedReadForFutureLogCopy, PlannedTieredStart, ReadyOrPendingLogRead, TopicPartition,
+    FutureLogChunk, FutureLogCopyError, FutureLogSwapError, LogRead, LogReadError, LogReadRange,
+    PlannedReadForFutureLogCopy, PlannedTieredStart, TopicPartition,
 };
 use node::clock;
 use protocol::ids::Offset;
@@ -361,7 +361,7 @@ async fn is_of_log(log_move: &LogDirMove, copy: &Log) -> Result<bool, LogDirMove
     Ok(in_copy.len() == HEADER_BYTES as usize && in_copy[..] == in_log[..])
 }
 
-fn header_of(log: &Log, offset: Offset) -> Option<ReadyOrPendingLogRead> {
+fn header_of(log: &Log, offset: Offset) -> Option<LogRead> {
     let from = LogReadRange {
         offset,
         upper_bound: log.log_end_offset(),

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use broker::partition::Partition;
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use cluster::metadata::assign_directories::is_withheld;
 use node::TopicIdPartition;
 use protocol::error::ErrorCode;
@@ -31,7 +31,7 @@ pub struct LogDirMovesShardRequest {
 impl ShardRequest for LogDirMovesShardRequest {
     type Response = Vec<ErrorCode>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<ErrorCode>>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::services::OptionalService;
 use cluster::metadata::change::MetadataChangeQueue;
 use engine::TopicPartition;
@@ -41,14 +41,14 @@ struct LogDirCheckpointWriter {
     directory: Uuid,
     disk: MountedFileSystem,
     /// The requests that share the next write.
-    waiting: RefCell<Vec<ShardResponseSender<CheckpointWriteResult>>>,
+    waiting: RefCell<Vec<Responder<CheckpointWriteResult>>>,
     added: LocalNotify,
 }
 
 impl ShardRequest for WriteCheckpointsShardRequest {
     type Response = CheckpointWriteResult;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<CheckpointWriteResult>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<CheckpointWriteResult>) {
         let Some(requests) = shard.service::<Option<CheckpointWritersByLogDir>>() else {
             return done.put(Err(ErrorCode::UnknownServerError));
         };
@@ -75,7 +75,7 @@ struct CollectCheckpointsShardRequest {
 impl ShardRequest for CollectCheckpointsShardRequest {
     type Response = Vec<PartitionCheckpointOffsets>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<PartitionCheckpointOffsets>>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<PartitionCheckpointOffsets>>) {
         let partitions = shard.partitions();
         let checkpoints = partitions.iter().filter_map(|partition| {
             let high_watermark = partition.high_watermark();

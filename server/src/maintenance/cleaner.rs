@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use config::ServerConfig;
 use engine::compact::{
     CleanableRange, CompactionFailureRetryability, CompactionResources, CompactionStopSignal,
@@ -67,7 +67,7 @@ struct ListDirtyPartitionsShardRequest;
 impl ShardRequest for ListDirtyPartitionsShardRequest {
     type Response = Vec<(TopicIdPartition, PlannedCompactionDirtyRangeCheck)>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let partitions = shard.partitions_of_known_topics();
         // A compaction on a stalled disk would keep its thread from the logs of other disks.
         let now = ring::timer::now();
@@ -90,7 +90,7 @@ struct CompactPartitionShardRequest {
 impl ShardRequest for CompactPartitionShardRequest {
     type Response = Result<(), CompactionFailureRetryability>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let partition = shard.partition(&self.key).filter(|_| !shard.is_stopping());
         ring::spawn(async move {
             let Some(partition) = partition else {

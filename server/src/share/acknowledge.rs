@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use broker::partition::result_collector::ResultCollector;
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use coordinator::share::state::Refusal;
 use coordinator::share::window::Ack;
 use node::TopicIdPartition;
@@ -24,7 +24,7 @@ pub struct Acknowledge {
 impl ShardRequest for Acknowledge {
     type Response = Vec<Result<(), Refusal>>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let gather = ResultCollector::new(self.partitions.len(), |results| done.put(results));
         for (slot, (key, acks)) in self.partitions.iter().enumerate() {
             let (found, gather) = (

@@ -9,12 +9,12 @@ use coordinator::share::window::Demand;
 pub use super::partition::Delivery;
 use broker::partition::fetch_watcher::FetchWatcher;
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard_requests::fetch_records::FirstBatch;
 use node::TopicIdPartition;
 use node::state::share_sessions::Session;
 
-use super::partition::{SharePartition, wake_session};
+use super::partition::SharePartition;
 use super::{Settings, SharePartitions};
 
 /// The partitions that are opened or read before other tasks get a turn.
@@ -60,7 +60,7 @@ pub struct Acquire {
 impl ShardRequest for Acquire {
     type Response = (Vec<Fetched>, Budget);
 
-    fn serve(mut self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(mut self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let fetched = self.run(&shard).await;
@@ -79,7 +79,7 @@ impl Acquire {
             }
             yield_after(step).await;
         }
-        if self.min_bytes > 1 && fetched.is_empty() && self.waits_for_bytes(shard, &shares).await {
+        if self.min_bytes > 1 && fetched.is_empty() && self.waits_for_bytes(&shares).await {
             return fetched;
         }
         for (step, share) in shares.iter().enumerate() {
@@ -114,9 +114,9 @@ impl Acquire {
     }
 
     /// Returns whether the partitions have fewer than `min_bytes`. Then the session is woken when the rest has arrived.
-    async fn waits_for_bytes(&self, shard: &Rc<Shard>, shares: &[Rc<SharePartition>]) -> bool {
-        let (shard, session, mut found) = (shard.clone(), self.session.clone(), 0u64);
-        let watcher = FetchWatcher::new(self.min_bytes, move || _ = wake_session(&shard, &session));
+    async fn waits_for_bytes(&self, shares: &[Rc<SharePartition>]) -> bool {
+        let (session, mut found) = (self.session.clone(), 0u64);
+        let watcher = FetchWatcher::new(self.min_bytes, move || _ = session.wake());
         for share in shares {
             // The read that follows returns the error.
             let bytes = share.available_bytes().await.unwrap_or(u64::MAX);

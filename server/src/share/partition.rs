@@ -31,7 +31,6 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 pub use read::Delivery;
 use ring::event::{LocalNotify, first_of};
-pub use wake::wake_session;
 
 use super::{Settings, SharePartitions};
 

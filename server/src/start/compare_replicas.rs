@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use broker::outbound::endpoint::endpoint_of;
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard_requests::offset_lookup::epoch_of_last_record;
 use cluster::inter_broker::query_replica_logs::{ComparedReplicaLogs, query};
 use cluster::kraft::report_log_ends::newer_epoch;
@@ -337,7 +337,7 @@ struct WithholdReplicasShardRequest {
 impl ShardRequest for WithholdReplicasShardRequest {
     type Response = ();
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<()>) {
         let (image, node) = (shard.image(), &shard.node);
         let (mut withheld, mut conflicting, mut assigned) = (Vec::new(), Vec::new(), Vec::new());
         for (one, committed) in self.ahead.iter() {

@@ -42,7 +42,7 @@ use node::state::listener_security::ListenerSecurity;
 use node::state::metadata_mode::MetadataMode;
 use node::state::remote_logs::RemoteLogs;
 use protocol::ids::{BrokerEpoch, Offset, Uuid};
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use ring::signal::TerminationSignal;
 
 use super::load_logs::{self, is_kept_by_kraft_broker};
@@ -323,10 +323,8 @@ async fn await_own_registration(
         registered,
     );
     match first_of(first_of(failed, signalled), registered).await {
-        FirstFinishedFutureOutput::A(
-            FirstFinishedFutureOutput::A(interruption) | FirstFinishedFutureOutput::B(interruption),
-        ) => Err(interruption),
-        FirstFinishedFutureOutput::B(first) => Ok(first),
+        First::A(First::A(interruption) | First::B(interruption)) => Err(interruption),
+        First::B(first) => Ok(first),
     }
 }
 

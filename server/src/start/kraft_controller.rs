@@ -33,7 +33,7 @@ use node::state::listener_security::ListenerSecurity;
 use node::state::metadata_mode::MetadataMode;
 use protocol::ids::{BrokerEpoch, Uuid};
 use raft::RaftListener;
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use status::BrokerLifecycleState;
 
 use super::kraft_broker::{KraftThreadHandles, close_directories, new_status};
@@ -88,8 +88,8 @@ pub(super) fn run_alone(
         ));
         let failed = kraft.status.wait_until(KraftBrokerStatus::fatal_error);
         let result = match first_of(failed, ring::signal::terminated()).await {
-            FirstFinishedFutureOutput::A(reason) => Err(BrokerStartOrRunError::Kraft(reason)),
-            FirstFinishedFutureOutput::B(signal) => signal
+            First::A(reason) => Err(BrokerStartOrRunError::Kraft(reason)),
+            First::B(signal) => signal
                 .map(|signal| tracing::info!(?signal, "shutting down"))
                 .map_err(|source| BrokerStartOrRunError::System {
                     what: "could not wait for signals",

@@ -62,7 +62,7 @@ use protocol::messages::controlled_shutdown::{
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::topic_name::SHARE_GROUP_STATE;
 use protocol::wire::{WireDecoder, WireEncoder};
-use ring::net::{BytesOrFileSliceToSend, TcpListener, TcpStream};
+use ring::net::{Piece, TcpListener, TcpStream};
 use tempfile::TempDir;
 
 use super::load_logs::ShardAssignedLog;
@@ -344,7 +344,7 @@ impl TestController {
             }
             reader.put_buffer(buffer, &mut frames).unwrap();
             for frame in frames.drain(..) {
-                let response = BytesOrFileSliceToSend::Bytes(self.respond(&frame));
+                let response = Piece::Bytes(self.respond(&frame));
                 stream.send_pieces(vec![response]).await.unwrap();
             }
         }

@@ -11,7 +11,6 @@ use broker::produce::Produces;
 use broker::replica_fetcher::ReplicaFetcherManager;
 use broker::shard::services::PerShardServiceRegistry;
 use broker::shard::{METADATA_SHARD, ShardId};
-use broker::shard_requests::fetch_wakeups::FetchWakeups;
 use broker::shard_requests::remote_reads::RemoteReads;
 use broker::transport::reload_stores::TlsKeystoreReloader;
 use cluster::inter_broker::controller_client::allocate_producer_ids::KraftProducerIdBlocks;
@@ -53,7 +52,6 @@ pub fn of_shard(
         .with(ShardCoordinators::default())
         .with(SharePartitions::default())
         .with(Tiered::default())
-        .with(FetchWakeups::default())
         .with(ReplicaFetcherManager::default())
         .with(LogDirMoves::default())
         .with(ProducerIdManager::default())

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use broker::partition::Partition;
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 
 /// How long the controlled shutdown waits for the followers to fetch the last appends, and then the high watermark.
 const FETCHED_WITHIN: Duration = Duration::from_millis(500);
@@ -32,7 +32,7 @@ pub(super) enum PauseAppendsShardRequest {
 impl ShardRequest for PauseAppendsShardRequest {
     type Response = ();
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<()>) {
         let (shard, mut paused) = (shard.clone(), shard.partitions());
         // A KRaft controller also ends the leadership of the last in-sync replica.
         let ends_all = matches!(self, Self::UntilElection) && shard.node.kraft_control().is_some();

@@ -13,7 +13,7 @@ use engine::{PlannedCopy, SegmentToCopy};
 use node::state::remote_counters::Count;
 use node::{TopicIdPartition, clock, entropy};
 use ring::DiskCallKind;
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use tiering::{EpochStart, Event, PartitionId, Segment, SegmentId, State};
 
 use super::queue::Next;
@@ -108,7 +108,7 @@ async fn copy(shard: &Rc<Shard>, partition: &Partition, plan: PlannedCopy) -> Re
         }
     };
     let custom = match first_of(cancelled, remote.store.upload(segment.clone(), local)).await {
-        FirstFinishedFutureOutput::B(uploaded) if is_needed() => uploaded?,
+        First::B(uploaded) if is_needed() => uploaded?,
         _ => {
             discard(shard, key);
             return Ok(Next::InNextRound);

@@ -9,7 +9,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use logging::rate_limit::LineLimit;
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use security::tls::{TlsPeerRole, explain_io};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -40,10 +40,10 @@ impl HttpRouterAndTlsStores {
         static CLOSED: LineLimit = LineLimit::few();
         let peer = entry.peer();
         let reason = match first_of(self.serve_socket(socket, &entry), entry.closed()).await {
-            FirstFinishedFutureOutput::A(Ok(())) => return,
-            FirstFinishedFutureOutput::A(Err(reason)) => reason,
-            FirstFinishedFutureOutput::B(HttpConnectionCloseReason::Idle) => return,
-            FirstFinishedFutureOutput::B(reason) => reason.to_string(),
+            First::A(Ok(())) => return,
+            First::A(Err(reason)) => reason,
+            First::B(HttpConnectionCloseReason::Idle) => return,
+            First::B(reason) => reason.to_string(),
         };
         if let Some(more) = CLOSED.due((peer.ip(), &reason)) {
             tracing::info!(%peer, "closed an HTTP connection: {reason}{more}");

@@ -14,7 +14,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::task_lock::ShardLocalAsyncMutex;
 use cluster::metadata::publish::publish;
 use cluster::metadata::store::DECISIONS_MAX;
@@ -64,7 +64,7 @@ pub struct ChangeAclsShardRequest(pub AclCreateOrDeleteBatch);
 impl ShardRequest for RefreshAclsShardRequest {
     type Response = Result<(), ApiError>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let result = ZkAclStore::of(&shard).refresh(self.0).await;
@@ -77,7 +77,7 @@ impl ShardRequest for RefreshAclsShardRequest {
 impl ShardRequest for ChangeAclsShardRequest {
     type Response = Result<RejectedPatterns, ApiError>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let result = ZkAclStore::of(&shard).change(&self.0).await;

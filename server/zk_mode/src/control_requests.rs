@@ -21,7 +21,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::services::OptionalService;
 use broker::shard::task_queue::SerialTaskQueue;
 use cluster::metadata::publish::publish;
@@ -81,7 +81,7 @@ pub struct QueueUpdateMetadataShardRequest(pub UpdateMetadataRequest<'static>);
 impl ShardRequest for QueueLeaderAndIsrShardRequest {
     type Response = Result<Vec<ErrorCode>, ErrorCode>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         ControlRequestQueue::run(shard, done, async move |queue, shard| {
             queue.admit(&shard, self.epochs)?;
             if let Some(member) = shard.node.zk_broker() {
@@ -98,7 +98,7 @@ impl ShardRequest for QueueLeaderAndIsrShardRequest {
 impl ShardRequest for QueueStopReplicaShardRequest {
     type Response = Result<Vec<ErrorCode>, ErrorCode>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         ControlRequestQueue::run(shard, done, async move |queue, shard| {
             queue.admit(&shard, self.epochs)?;
             Ok(queue.stop(&shard, &self.partitions).await)
@@ -109,7 +109,7 @@ impl ShardRequest for QueueStopReplicaShardRequest {
 impl ShardRequest for QueueUpdateMetadataShardRequest {
     type Response = Result<(), ErrorCode>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         ControlRequestQueue::run(shard, done, async move |queue, shard| {
             let QueueUpdateMetadataShardRequest(request) = self;
             queue.admit(&shard, ControlRequestEpochs::from(&request))?;
@@ -171,7 +171,7 @@ impl ControlRequestQueue {
     /// Serves a request after all earlier ones.
     fn run<A: Send + 'static>(
         shard: &Rc<Shard>,
-        done: ShardResponseSender<A>,
+        done: Responder<A>,
         serve: impl AsyncFnOnce(&ControlRequestQueue, Rc<Shard>) -> A + 'static,
     ) {
         let of_task = shard.clone();

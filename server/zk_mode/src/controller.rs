@@ -47,7 +47,7 @@ use config::ServerConfig;
 use node::SharedNodeState;
 use node::state::listener_security::ListenerSecurityRegistry;
 use node::state::metadata_mode::ZkBrokerStatus;
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use ring::mailbox::{MailboxReceiver, MailboxSender, channel};
 use zookeeper::ZooKeeperClient;
 
@@ -106,7 +106,7 @@ async fn serve(
     let mut candidate = ControllerCandidate::new(zookeeper, config.node_id, settings.requests_max);
     loop {
         let rejecting = async { while requests.recv_batch(&mut Vec::new()).await > 0 {} };
-        let FirstFinishedFutureOutput::A(fence) = first_of(candidate.win(), rejecting).await else {
+        let First::A(fence) = first_of(candidate.win(), rejecting).await else {
             return;
         };
         let epoch = fence.epoch.0;
@@ -122,10 +122,10 @@ async fn serve(
         let ended = first_of(candidate.deposed(), serving).await;
         member.end_term();
         match ended {
-            FirstFinishedFutureOutput::A(()) => {
+            First::A(()) => {
                 tracing::info!(epoch, "this broker is no longer the controller")
             }
-            FirstFinishedFutureOutput::B(Err(reason)) => {
+            First::B(Err(reason)) => {
                 tracing::warn!(epoch, %reason, "this broker resigns as the controller")
             }
         }

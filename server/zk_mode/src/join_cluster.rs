@@ -21,7 +21,7 @@ use controller::zookeeper::{
 };
 use node::SharedNodeState;
 use protocol::ids::{BrokerEpoch, BrokerId};
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use ring::signal::TerminationSignal;
 use zookeeper::session::{ZkSession, ZkStartupConnectError};
 use zookeeper::{
@@ -482,11 +482,9 @@ fn run<T: Send + 'static>(
 ) -> Result<T, JoinClusterError> {
     control.block_on(move || async move {
         match first_of(step(), ring::signal::terminated()).await {
-            FirstFinishedFutureOutput::A(result) => result,
-            FirstFinishedFutureOutput::B(Ok(signal)) => Err(JoinClusterError::Ended(signal)),
-            FirstFinishedFutureOutput::B(Err(error)) => {
-                Err(JoinClusterError::Thread(error.to_string()))
-            }
+            First::A(result) => result,
+            First::B(Ok(signal)) => Err(JoinClusterError::Ended(signal)),
+            First::B(Err(error)) => Err(JoinClusterError::Thread(error.to_string())),
         }
     })
 }

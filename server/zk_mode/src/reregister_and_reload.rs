@@ -20,7 +20,7 @@ use controller::zookeeper::{
 use logging::repeated;
 use node::clock;
 use node::state::metadata_mode::ZkBrokerStatus;
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use zookeeper::session::ZkSession;
 use zookeeper::{NotificationCursor, NotificationList, ZkRejectionReason};
 use zookeeper::{ZkResult, ZkSessionId, ZnodeChangeFuture, ZooKeeperClient};
@@ -172,10 +172,10 @@ impl ZkReregisterAndReloadTask {
             let watched = first_of(&mut changed, &mut registrations);
             let next = first_of(watched, self.live.new_topics());
             match ring::timer::timeout(wait, next).await {
-                Ok(FirstFinishedFutureOutput::A(FirstFinishedFutureOutput::B(()))) => {
+                Ok(First::A(First::B(()))) => {
                     registrations = self.take_registrations(shard).await?;
                 }
-                Ok(FirstFinishedFutureOutput::A(FirstFinishedFutureOutput::A(()))) => {
+                Ok(First::A(First::A(()))) => {
                     let (found, next) = self.session.watch_notifications(&notifications).await?;
                     changed = next;
                     self.read_changed_settings(&found, seen).await?;
@@ -183,7 +183,7 @@ impl ZkReregisterAndReloadTask {
                     publish(shard).await;
                     delete_old(found, &*self.session, self.settings.requests_max).await?;
                 }
-                Ok(FirstFinishedFutureOutput::B(topics)) => {
+                Ok(First::B(topics)) => {
                     let entities = topics.into_iter().map(ConfigEntity::Topic);
                     self.reader().read_settings(entities.collect()).await?;
                 }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use zookeeper_client::{Client, Error, SessionInfo};
 
 use super::address_resolver::ZkAddressResolver;
@@ -131,16 +131,14 @@ impl ZkRoundRobinConnector {
             // The crate's future is large, and without optimisation each caller has several copies on its stack.
             let attempt = ring::timer::timeout(time, Box::pin(self.attempt(&target, former)));
             let failure = match first_of(attempt, unreachable(target.address)).await {
-                FirstFinishedFutureOutput::A(Ok(Ok(connected))) => return Some(connected),
-                FirstFinishedFutureOutput::A(Ok(Err(Error::AuthFailed))) => {
+                First::A(Ok(Ok(connected))) => return Some(connected),
+                First::A(Ok(Err(Error::AuthFailed))) => {
                     self.statistics.login_failures.add(1);
                     ZkConnectAttemptError::Login(self.security.rejected_login())
                 }
-                FirstFinishedFutureOutput::A(Ok(Err(Error::Timeout)) | Err(_)) => {
-                    ZkConnectAttemptError::NoResponse
-                }
-                FirstFinishedFutureOutput::A(Ok(Err(_))) => ZkConnectAttemptError::Closed,
-                FirstFinishedFutureOutput::B(()) => ZkConnectAttemptError::Unreachable,
+                First::A(Ok(Err(Error::Timeout)) | Err(_)) => ZkConnectAttemptError::NoResponse,
+                First::A(Ok(Err(_))) => ZkConnectAttemptError::Closed,
+                First::B(()) => ZkConnectAttemptError::Unreachable,
             };
             match failure {
                 ZkConnectAttemptError::NoResponse => {

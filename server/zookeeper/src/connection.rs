@@ -10,7 +10,7 @@ use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::Poll;
 
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use spawns_core::{Spawn, Task, enter};
 use zookeeper_client::{Client, Error, SessionState, StateWatcher};
 
@@ -75,8 +75,8 @@ impl ZkConnection {
     /// Serves the connection until `work` has ended. Returns `None` if it is lost before.
     pub async fn serve_during<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
         match first_of(self.serve(), work).await {
-            FirstFinishedFutureOutput::A(()) => None,
-            FirstFinishedFutureOutput::B(result) => Some(result),
+            First::A(()) => None,
+            First::B(result) => Some(result),
         }
     }
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use config::ZooKeeperSettings;
 use controller::zookeeper::ZnodePath;
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use zookeeper_client::{Client, SessionInfo};
 
 use super::address_selection::{
@@ -280,8 +280,7 @@ impl ZkSessionKeepAliveTask {
                  in-sync replicas wait until it is back"
             );
             let giving_up = session.give_up_after(used.timeout);
-            let FirstFinishedFutureOutput::A(connected) =
-                first_of(self.connect_again(&used.session), giving_up).await;
+            let First::A(connected) = first_of(self.connect_again(&used.session), giving_up).await;
             let away_s = session.away_for().as_secs_f64();
             tracing::info!(
                 target: LOG_TARGET,

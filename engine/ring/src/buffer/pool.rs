@@ -110,12 +110,12 @@ impl BufferPoolCounters {
 
 /// Counts other memory, such as a response in a `Vec`, as in use by the pool of the thread that
 /// created this, until it is dropped on any thread.
-pub struct BufferPoolAccountingGuard {
+pub struct MemoryCharge {
     home: &'static BufferPoolState,
     bytes: usize,
 }
 
-impl BufferPoolAccountingGuard {
+impl MemoryCharge {
     /// Counts `bytes` as in use.
     pub fn new(bytes: usize) -> Self {
         let BufferPoolCounters(home) = pool();
@@ -135,7 +135,7 @@ impl BufferPoolAccountingGuard {
     }
 }
 
-impl Drop for BufferPoolAccountingGuard {
+impl Drop for MemoryCharge {
     fn drop(&mut self) {
         self.resize(0);
     }

@@ -15,7 +15,7 @@ use logging::text::Quoted;
 use node::clock;
 use node::metrics::connections::ListenerCounters;
 use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use ring::net::BytesOrFileSliceToSend;
+use ring::net::Piece;
 use security::principal::KafkaPrincipal;
 use security::sasl::{
     SaslClockAndApiVersionsSource, SaslMechanism, SaslServerFrameAction, SaslServerRejectionReason,
@@ -25,7 +25,7 @@ use security::sasl::{
 use self::stale_login::StaleLogin;
 use crate::connection::ClientConnection;
 use crate::handlers;
-use crate::request::{ConnectionCloseReason, EncodedResponse};
+use crate::request::{CloseReason, EncodedResponse};
 use crate::shard::Shard;
 
 /// The SASL state of a connection. It moves with the connection to another shard.
@@ -37,7 +37,7 @@ pub struct SaslAuthenticator {
 }
 
 /// What the connection does with a frame.
-pub enum SaslFrameServeDecision {
+pub enum Verdict {
     /// It is a request of a valid session.
     Serve,
     /// It belongs to a login, and its response is queued.
@@ -64,10 +64,10 @@ impl SaslAuthenticator {
         shard: &Shard,
         connection: &ClientConnection,
         frame: &[u8],
-    ) -> SaslFrameServeDecision {
+    ) -> Verdict {
         let (responses, peer) = (&connection.responses, connection.peer);
         let respond = |response: Vec<u8>| {
-            let response = vec![BytesOrFileSliceToSend::Bytes(Bytes::from(response))];
+            let response = vec![Piece::Bytes(Bytes::from(response))];
             responses.reserve().fill(Ok(EncodedResponse::new(response)));
         };
         let reason = match self.session.on_frame(frame, &ShardSaslContext(shard)) {
@@ -78,32 +78,32 @@ impl SaslAuthenticator {
             {
                 Ok(stale) => {
                     self.stale = stale;
-                    return SaslFrameServeDecision::Serve;
+                    return Verdict::Serve;
                 }
                 Err(reason) => reason.to_owned(),
             },
             SaslServerFrameAction::Respond(response) => {
                 respond(response);
-                return SaslFrameServeDecision::Handled;
+                return Verdict::Handled;
             }
             SaslServerFrameAction::Reject(response, failure) => {
                 self.count_failure(connection.listener);
                 self.log_failure(peer, &failure);
                 respond(response);
-                return SaslFrameServeDecision::Handled;
+                return Verdict::Handled;
             }
             SaslServerFrameAction::LookUp(query) => {
                 self.stale = StaleLogin::of(shard, &query);
                 let credential = credentials::find(shard, &query).await;
                 respond(self.session.on_credential(credential));
-                return SaslFrameServeDecision::Handled;
+                return Verdict::Handled;
             }
             SaslServerFrameAction::Authenticated(response, principal) => {
                 let name = Quoted(principal.as_str());
                 tracing::debug!(%peer, principal = %name, "a client has authenticated");
                 ListenerCounters::of(connection.listener).on_login_succeeded();
                 respond(response);
-                return SaslFrameServeDecision::Authenticated(principal);
+                return Verdict::Authenticated(principal);
             }
             SaslServerFrameAction::Fail(response, failure) => {
                 self.count_failure(connection.listener);
@@ -118,7 +118,7 @@ impl SaslAuthenticator {
                 Quoted(principal.as_str())
             ),
         };
-        responses.reserve().fill(Err(ConnectionCloseReason(reason)));
+        responses.reserve().fill(Err(CloseReason(reason)));
         std::future::pending().await
     }
 

@@ -11,7 +11,7 @@ use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use status::console_tickets::{PRESENT, REDEEM, node_and_address};
 
 use crate::connection::ClientConnection;
@@ -82,9 +82,7 @@ async fn redeem_at(shard: &Shard, node: BrokerId, ticket: &str) -> Result<(), St
     let encode = |encoder: &mut _, version| request.encode(encoder, version);
     let peers = shard.service::<Peers>();
     let sent = peers.try_send_request(shard, node, (ApiKey::ApiVersions, 3..=3), encode);
-    let FirstFinishedFutureOutput::A(received) =
-        first_of(sent, ring::timer::sleep(REDEEM_TIMEOUT)).await
-    else {
+    let First::A(received) = first_of(sent, ring::timer::sleep(REDEEM_TIMEOUT)).await else {
         return Err(format!("broker {node} does not respond"));
     };
     let received = received.map_err(|error| format!("broker {node}: {error}"))?;

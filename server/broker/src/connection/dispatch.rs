@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use logging::text::Quoted;
-use node::metrics::requests::{HandlerMetricLabelAndRemoteTime, QueuedRequestTimes};
+use node::metrics::requests::{HandlerNotes, QueuedRequestTimes};
 use node::quota::connection_throttle::RequestAttributesForQuotas;
 use protocol::api::ApiKey;
 use protocol::messages::header::RequestHeader;
@@ -18,15 +18,13 @@ use protocol::wire::WireDecoder;
 use ring::event::{OneshotSender, first_of};
 
 use crate::connection::{ClientConnection, console_address};
-use crate::fetch::Fetches;
-use crate::handlers::{
-    self, ApiDispatchTableEntry, Handlers, Pass, RequestMemoryEstimationMethod, RequestOrdering,
-};
+use crate::fetch::{FORMAT_2_SINCE, Fetches};
+use crate::handlers::{self, ApiRow, Handlers, Pass, RequestOrdering, Weight};
 use crate::produce::Produces;
 use crate::request::response_queue::PendingResponse;
-use crate::request::{self, ApiRequest, ConnectionCloseReason};
+use crate::request::{self, ApiRequest};
 use crate::shard::Shard;
-use crate::shard::memory_admission::LargeRequestMemoryPermit;
+use crate::shard::memory_admission::MemoryPermit;
 
 /// The memory of smaller frames is not estimated.
 const WEIGHED_BYTES_MIN: usize = 16 * 1024;
@@ -50,14 +48,14 @@ pub struct Head<'a> {
     header: RequestHeader<'a>,
     body_at: usize,
     key: ApiKey,
-    pub api: ApiDispatchTableEntry,
+    pub api: ApiRow,
 }
 
 /// What a request holds while it is served.
 #[derive(Default)]
-pub struct RequestAdmissionGuards {
+pub struct Admission {
     /// The permit of a large request.
-    pub permit: Option<LargeRequestMemoryPermit>,
+    pub permit: Option<MemoryPermit>,
     /// Sent or dropped when the next request of the connection may start, if that waits for this
     /// one.
     pub next: Option<OneshotSender<()>>,
@@ -101,20 +99,20 @@ impl Dispatcher {
         connection: &Rc<ClientConnection>,
         head: Head<'_>,
         times: QueuedRequestTimes,
-        admitted: RequestAdmissionGuards,
+        admitted: Admission,
     ) {
         let (shard, slot) = (&self.shard, connection.responses.reserve());
         // A large request is served in steps, and a transaction may have to be verified.
         let is_usual = admitted.permit.is_none() && admitted.next.is_none();
         let request = match self.request(connection, &head, admitted) {
             Ok(request) => request,
-            Err(reason) => return slot.fill(Err(ConnectionCloseReason(reason))),
+            Err(reason) => return slot.close(reason),
         };
         let times = times.start(request.api, request.api_version);
         let (response, quotas) = (PendingResponse { slot, times }, request.quotas.clone());
         quotas.measure(&shard.quotas, || match head.api.pass {
             Some(Pass::Produce) if is_usual => self.produces.begin(shard, request, response),
-            Some(Pass::Fetch) if is_usual && Fetches::serves(&request) => {
+            Some(Pass::Fetch) if is_usual && request.version() >= FORMAT_2_SINCE => {
                 self.fetches.begin(shard, request, response)
             }
             _ => self.spawn(connection, &head.api, request, response),
@@ -131,7 +129,7 @@ impl Dispatcher {
     fn spawn(
         &self,
         connection: &Rc<ClientConnection>,
-        api: &ApiDispatchTableEntry,
+        api: &ApiRow,
         request: ApiRequest,
         mut response: PendingResponse,
     ) {
@@ -177,7 +175,7 @@ impl Dispatcher {
         &self,
         connection: &ClientConnection,
         head: &Head<'_>,
-        admitted: RequestAdmissionGuards,
+        admitted: Admission,
     ) -> Result<ApiRequest, String> {
         let (shard, key, header) = (&self.shard, head.key, &head.header);
         let (version, client_id) = (header.request_api_version, header.client_id.as_deref());
@@ -214,7 +212,7 @@ impl Dispatcher {
             share_connection: connection.share_id.get(),
             is_forwarded: false,
             quotas,
-            metrics: HandlerMetricLabelAndRemoteTime::default(),
+            metrics: HandlerNotes::default(),
             body_at: head.body_at,
             api: key,
             api_version: version,
@@ -239,16 +237,12 @@ impl Head<'_> {
         }
         let mut decoder = WireDecoder::new(&self.frame[self.body_at..]);
         match self.api.weight {
-            RequestMemoryEstimationMethod::Elements(walk)
-                if walk(&mut decoder, self.header.request_api_version) =>
-            {
+            Weight::Elements(walk) if walk(&mut decoder, self.header.request_api_version) => {
                 decoder.elements_seen().saturating_mul(BYTES_PER_ELEMENT)
             }
             // An invalid request is rejected by its handler and takes no memory.
-            RequestMemoryEstimationMethod::Elements(_) => 0,
-            RequestMemoryEstimationMethod::Bytes => {
-                (bytes * BYTES_PER_BYTE_DECODED).min(request::budget_bytes(bytes))
-            }
+            Weight::Elements(_) => 0,
+            Weight::Bytes => (bytes * BYTES_PER_BYTE_DECODED).min(request::budget_bytes(bytes)),
         }
     }
 

@@ -234,12 +234,12 @@ pub async fn close_forever(shard: Rc<Shard>) {
 mod tests {
     use std::task::{Context, Waker};
 
-    use node::metrics::connections::OpenConnectionCountGuard;
+    use node::metrics::connections::ConnectionCount;
     use ring::net::{TcpListener, connect};
     use security::principal::KafkaPrincipal;
 
     use super::*;
-    use crate::connection::MovedConnectionRequestAndLogin;
+    use crate::connection::ReaderState;
     use crate::shard::ShardId;
     use crate::transport::PlaintextOrTlsSocket;
 
@@ -283,9 +283,9 @@ mod tests {
                     client: peer,
                     share_id: None,
                     principal: KafkaPrincipal::anonymous(),
-                    software: OpenConnectionCountGuard::accepted(listener).leave(),
+                    software: ConnectionCount::accepted(listener).leave(),
                     transport: PlaintextOrTlsSocket::new(connect(peer).await.unwrap()),
-                    reader_state: MovedConnectionRequestAndLogin {
+                    reader_state: ReaderState {
                         request: bytes::Bytes::new(),
                         authentication: None,
                         affinity: Default::default(),

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use logging::text::Quoted;
 use node::metrics::connections::ListenerCounters;
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use security::principal::KafkaPrincipal;
 use security::tls::TlsServerContext;
 
@@ -18,16 +18,16 @@ use crate::transport::TransportError;
 
 /// What the task that reads requests needs for SASL. Both are `None` on listeners without it.
 #[derive(Default)]
-pub(super) struct ConnectionReaderSaslState<'a> {
+pub(super) struct SaslState<'a> {
     pub authentication: Option<Box<SaslAuthenticator>>,
     /// Held until the first login is complete.
     pub pending: Option<PendingLoginGuard<'a>>,
 }
 
-impl ConnectionReaderSaslState<'_> {
+impl SaslState<'_> {
     /// The state of a connection that comes from another shard.
     pub fn logged_in(authentication: Option<Box<SaslAuthenticator>>) -> Self {
-        ConnectionReaderSaslState {
+        SaslState {
             authentication,
             pending: None,
         }
@@ -43,17 +43,14 @@ impl ConnectionReaderSaslState<'_> {
 
 impl ClientConnection {
     /// Returns `None` if the connection has ended.
-    pub(super) async fn secure<'a>(
-        self: &Rc<Self>,
-        shard: &'a Shard,
-    ) -> Option<ConnectionReaderSaslState<'a>> {
+    pub(super) async fn secure<'a>(self: &Rc<Self>, shard: &'a Shard) -> Option<SaslState<'a>> {
         let name = shard.node.listener_names.name(self.listener);
         let Some(security) = shard.node.listener_security.of(&name) else {
             self.close("its listener was closed");
             return None;
         };
         if security.tls.is_none() && security.sasl.is_none() {
-            return Some(ConnectionReaderSaslState::default());
+            return Some(SaslState::default());
         }
         let logins = &ConnectionRegistry::of(shard).logins;
         let pending = logins.begin(self);
@@ -62,7 +59,7 @@ impl ClientConnection {
             // Boxed, so that the tasks of all connections stay small.
             let accepted = Box::pin(self.accept_tls(shard, tls, &pending, has_sasl));
             let ended = first_of(self.closed.wait(), accepted).await;
-            let FirstFinishedFutureOutput::B(Some(principal)) = ended else {
+            let First::B(Some(principal)) = ended else {
                 return None;
             };
             self.principal.replace(principal);
@@ -71,11 +68,11 @@ impl ClientConnection {
             }
         }
         Some(match &security.sasl {
-            Some(server) => ConnectionReaderSaslState {
+            Some(server) => SaslState {
                 authentication: Some(Box::new(SaslAuthenticator::new(server.clone()))),
                 pending: Some(pending),
             },
-            None => ConnectionReaderSaslState::default(),
+            None => SaslState::default(),
         })
     }
 

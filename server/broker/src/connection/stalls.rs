@@ -32,7 +32,7 @@ mod tests {
     use std::pin::pin;
     use std::task::{Context, Waker};
 
-    use ring::net::{BytesOrFileSliceToSend, TcpListener, connect};
+    use ring::net::{Piece, TcpListener, connect};
     use ring::timer::now;
 
     use super::*;
@@ -71,7 +71,7 @@ mod tests {
     fn the_time_for_a_response_begins_when_it_is_ready() {
         assert_timed_from_its_start(async |connection| {
             // More than the sockets' buffers take.
-            let bytes = BytesOrFileSliceToSend::Bytes(vec![0; 64 << 20].into());
+            let bytes = Piece::Bytes(vec![0; 64 << 20].into());
             let response = EncodedResponse::new(vec![bytes]);
             connection.responses.reserve().fill(Ok(response));
             connection.write_responses().await;

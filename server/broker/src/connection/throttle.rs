@@ -3,11 +3,11 @@
 
 use std::time::{Duration, Instant};
 
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 
 use crate::connection::ClientConnection;
 use crate::shard::Shard;
-use crate::shard::memory_admission::ExceedMemoryLimitPermit;
+use crate::shard::memory_admission::ExceedPermit;
 
 /// How often a held connection checks whether its quota was raised.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ impl ClientConnection {
     pub(super) async fn wait_for_quotas(
         &self,
         shard: &Shard,
-        priority: &mut Option<ExceedMemoryLimitPermit>,
+        priority: &mut Option<ExceedPermit>,
     ) -> bool {
         if self.throttle.is_serial() && !self.responses.is_empty() {
             *priority = None;
@@ -37,7 +37,7 @@ impl ClientConnection {
     pub(super) async fn wait_while_held(
         &self,
         shard: &Shard,
-        priority: &mut Option<ExceedMemoryLimitPermit>,
+        priority: &mut Option<ExceedPermit>,
     ) -> bool {
         if self.throttle.planned_end().is_none() {
             return true;
@@ -46,7 +46,7 @@ impl ClientConnection {
         *priority = None;
         while let Some(until) = self.throttle.held_until(&shard.quotas, ring::timer::now()) {
             let step = ring::timer::sleep_until(until.min(ring::timer::now() + CHECK_INTERVAL));
-            if let FirstFinishedFutureOutput::A(()) = first_of(self.closed.wait(), step).await {
+            if let First::A(()) = first_of(self.closed.wait(), step).await {
                 return false;
             }
         }

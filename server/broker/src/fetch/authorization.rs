@@ -22,15 +22,12 @@ pub(super) fn for_topics(
     if !SessionClaim::of(request, body).is_follower {
         return Some(authorizer);
     }
-    request
-        .metrics
-        .count_as(RequestTypeMetricLabel::FetchFollower);
-    authorizer
-        .allows(AclOperation::ClusterAction, AclResource::Cluster)
-        .then(|| {
-            request.quotas.exempt_follower();
-            RequestAuthorizer::UNRESTRICTED
-        })
+    (request.metrics).count_as(RequestTypeMetricLabel::FetchFollower);
+    if !authorizer.allows(AclOperation::ClusterAction, AclResource::Cluster) {
+        return None;
+    }
+    request.quotas.exempt_follower();
+    Some(RequestAuthorizer::UNRESTRICTED)
 }
 
 /// The error of a topic that the client may not read. The name of an unknown id is empty, and such a
@@ -53,11 +50,7 @@ pub(super) async fn deny_follower(request: &ApiRequest) -> RequestOutcome {
         return session_error(request, ErrorCode::FetchSessionIdNotFound);
     }
     let mut denied = LogReadResult::failed(ErrorCode::TopicAuthorizationFailed);
-    respond_in_order(
-        request,
-        &body,
-        |_| (),
-        |(), index, slices| partition_data(PartitionIndex(index), &mut denied, slices),
-    )
-    .await
+    let data_of =
+        |_: &(), index, slices: &mut _| partition_data(PartitionIndex(index), &mut denied, slices);
+    respond_in_order(request, &body, |_| (), data_of).await
 }

@@ -14,15 +14,6 @@ pub(super) struct FetchByteBudget {
     has_records: bool,
 }
 
-/// The records that one partition could send.
-#[derive(Clone, Copy)]
-pub(super) struct FetchableBytes {
-    pub(super) bytes: u32,
-    pub(super) first_batch_bytes: u32,
-    /// The partition's own limit.
-    pub(super) max_bytes: u32,
-}
-
 impl FetchByteBudget {
     pub(super) fn new(max_bytes: u32, first_batch: FirstBatch) -> FetchByteBudget {
         FetchByteBudget {
@@ -32,19 +23,19 @@ impl FetchByteBudget {
         }
     }
 
-    /// Returns how many bytes of the next partition's records are sent.
+    /// Returns how many of the next partition's `bytes` are sent. `max_bytes` is its own limit.
     ///
     /// Example: of 100 bytes, three partitions with batches of 60 bytes take 60, 0 and 0, and a
     /// fourth with batches of 30 bytes 40: a whole batch, and the beginning of the next.
-    pub(super) fn take(&mut self, offer: FetchableBytes) -> u32 {
-        let limit = self.left_bytes.min(offer.max_bytes);
+    pub(super) fn take(&mut self, bytes: u32, first_batch_bytes: u32, max_bytes: u32) -> u32 {
+        let limit = self.left_bytes.min(max_bytes);
         let allowed = match self.first_batch {
             FirstBatch::Limited => limit,
-            FirstBatch::Whole if !self.has_records => limit.max(offer.first_batch_bytes),
-            FirstBatch::Whole if limit < offer.first_batch_bytes => 0,
+            FirstBatch::Whole if !self.has_records => limit.max(first_batch_bytes),
+            FirstBatch::Whole if limit < first_batch_bytes => 0,
             FirstBatch::Whole => limit,
         };
-        let taken = offer.bytes.min(allowed);
+        let taken = bytes.min(allowed);
         self.has_records |= taken > 0;
         self.left_bytes = self.left_bytes.saturating_sub(taken);
         taken
@@ -63,12 +54,8 @@ mod tests {
         batches: &[u32],
     ) -> Vec<u32> {
         let mut allowance = FetchByteBudget::new(max_bytes, first_batch);
-        let offers = batches.iter().map(|batch| FetchableBytes {
-            bytes: 1000,
-            first_batch_bytes: *batch,
-            max_bytes: partition_max_bytes,
-        });
-        offers.map(|offer| allowance.take(offer)).collect()
+        let take = |batch: &u32| allowance.take(1000, *batch, partition_max_bytes);
+        batches.iter().map(take).collect()
     }
 
     #[test]
@@ -92,12 +79,7 @@ mod tests {
     #[test]
     fn partitions_without_records_do_not_count_as_first() {
         let mut allowance = FetchByteBudget::new(10, FirstBatch::Whole);
-        let offer = |bytes| FetchableBytes {
-            bytes,
-            first_batch_bytes: bytes,
-            max_bytes: 10,
-        };
-        let taken = [0, 20, 20].map(|bytes| allowance.take(offer(bytes)));
+        let taken = [0, 20, 20].map(|bytes| allowance.take(bytes, bytes, 10));
         assert_eq!(taken, [0, 20, 0]);
     }
 }

@@ -64,15 +64,11 @@ pub async fn handle(
         Ok(session) => session,
         Err(error) => return session_error(&request, error),
     };
-    let (params, (done, result)) = (
-        FetchParams::of(&shard, &request, &body),
-        ring::event::oneshot(),
-    );
+    let params = FetchParams::of(&shard, &request, &body);
     let read_params = params.read.clone();
-    let running = CancelOnDrop(
-        fetches,
-        fetches.start(&shard, session, params, Then::Return(done)),
-    );
+    let (done, result) = ring::event::oneshot();
+    let id = fetches.start(&shard, session, params, Then::Return(done));
+    let running = CancelOnDrop(fetches, id);
     let (mut session, waited) = result.await.expect("only this task cancels its fetch");
     std::mem::forget(running);
     request.metrics.on_fetch_waited(waited);
@@ -87,25 +83,16 @@ pub async fn handle(
     }
     let topic_of = |topic: FetchTopic<'_>| {
         let found = find(&shard, &topic);
-        (
-            denial_of(&authorizer, found.name(), topic.partitions.len()),
-            found,
-        )
+        let denial = denial_of(&authorizer, found.name(), topic.partitions.len());
+        (denial, found)
     };
     let data_of = |(denial, topic): &(Option<ErrorCode>, Topic), index, slices: &mut Slices| {
         let error = denial.or_else(|| topic.partition(&shard, index).err());
-        match error
-            .is_none()
-            .then(|| session.read_of(topic, index))
-            .flatten()
-        {
-            Some(at) => write_read(&shard, &request, &mut session, at, slices),
-            None => {
-                let mut failed =
-                    LogReadResult::failed(error.unwrap_or(ErrorCode::UnknownTopicOrPartition));
-                partition_data(PartitionIndex(index), &mut failed, slices)
-            }
+        if let (None, Some(at)) = (error, session.read_of(topic, index)) {
+            return write_read(&shard, &request, &mut session, at, slices);
         }
+        let mut failed = LogReadResult::failed(error.unwrap_or(ErrorCode::UnknownTopicOrPartition));
+        partition_data(PartitionIndex(index), &mut failed, slices)
     };
     respond_in_order(&request, &body, topic_of, data_of).await
 }
@@ -126,11 +113,8 @@ async fn has_too_many(
     authorizer: &RequestAuthorizer,
     body: &FetchRequest<'_>,
 ) -> bool {
-    let forgotten = body
-        .forgotten_topics_data
-        .iter()
-        .map(|it| it.partitions.len());
-    if forgotten.sum::<usize>() > STEPS_MAX {
+    let forgotten = body.forgotten_topics_data.iter();
+    if forgotten.map(|it| it.partitions.len()).sum::<usize>() > STEPS_MAX {
         return true;
     }
     let (mut unknown, mut readable) = (0, None);
@@ -143,11 +127,8 @@ async fn has_too_many(
                 readable = Some(find(shard, &topic)).filter(is_allowed);
             }
             Step::Partition(part) => {
-                unknown += usize::from(
-                    readable
-                        .as_ref()
-                        .is_none_or(|it| it.partition(shard, part.partition).is_err()),
-                );
+                let exists = |it: &Topic| it.partition(shard, part.partition).is_ok();
+                unknown += usize::from(!readable.as_ref().is_some_and(exists));
             }
             Step::End => {}
         }
@@ -173,12 +154,8 @@ pub(super) async fn respond_in_order<T>(
     for (n, step) in walk(body).enumerate() {
         match step {
             Step::Topic(topic) => {
-                begin_topic(
-                    (&topic.topic, topic.topic_id),
-                    topic.partitions.len(),
-                    version,
-                    &mut encoder,
-                );
+                let name = (&*topic.topic, topic.topic_id);
+                begin_topic(name, topic.partitions.len(), version, &mut encoder);
                 present = Some(topic_of(topic));
             }
             Step::Partition(part) => {
@@ -200,18 +177,14 @@ async fn convert_all(version: i16, session: &mut Session) {
     };
     for (entry, read) in &mut session.reads {
         let entry = &session.entries[*entry as usize];
-        let (Some(slice), Ok(route)) = (
-            read.slice.take(),
-            &session.topics[entry.topic as usize].route,
-        ) else {
+        let route = &session.topics[entry.topic as usize].route;
+        let (Some(slice), Ok(route)) = (read.slice.take(), route) else {
             continue;
         };
         let from = entry.wanted.fetch_offset;
         match convert(slice, DownConversionTarget { magic, from }).await {
             Ok((set, records)) => {
-                route
-                    .counters
-                    .add(TopicCounterKind::FetchMessageConversions, records);
+                (route.counters).add(TopicCounterKind::FetchMessageConversions, records);
                 read.set_records(RecordSlice::Buffer(held(set, None)));
             }
             Err(error) => {

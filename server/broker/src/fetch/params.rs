@@ -52,14 +52,13 @@ pub struct SessionClaim {
 
 impl SessionClaim {
     pub fn of(request: &ApiRequest, body: &FetchRequest<'_>) -> SessionClaim {
-        let has_sessions = request.version() >= SESSIONS_SINCE;
+        let (id, epoch) = match request.version() {
+            ..SESSIONS_SINCE => (0, FINAL_EPOCH),
+            _ => (body.session_id, body.session_epoch),
+        };
         SessionClaim {
-            id: if has_sessions { body.session_id } else { 0 },
-            epoch: if has_sessions {
-                body.session_epoch
-            } else {
-                FINAL_EPOCH
-            },
+            id,
+            epoch,
             has_topic_ids: request.version() >= TOPIC_ID_SINCE,
             is_follower: replica_of(request, body).0 >= 0,
         }
@@ -76,17 +75,12 @@ impl FetchParams {
         let (version, (replica, epoch)) = (request.version(), replica_of(request, body));
         let max_bytes = (body.max_bytes.max(0) as usize).min(shard.config.fetch_max_bytes);
         let max_bytes = max_bytes.min(request.quotas.fetch_bytes_max());
+        let near = || replicas_for(shard, request, &body.rack_id);
         let (isolation, replicas) = match (replica, body.isolation_level) {
             (0.., _) => (FetchIsolation::LogEnd, ReadableReplicas::Leader),
             (..CONSUMER, _) => (FetchIsolation::OwnLogEnd, ReadableReplicas::Any),
-            (CONSUMER, 1) => (
-                FetchIsolation::ReadCommitted,
-                replicas_for(shard, request, &body.rack_id),
-            ),
-            (CONSUMER, _) => (
-                FetchIsolation::ReadUncommitted,
-                replicas_for(shard, request, &body.rack_id),
-            ),
+            (CONSUMER, 1) => (FetchIsolation::ReadCommitted, near()),
+            (CONSUMER, _) => (FetchIsolation::ReadUncommitted, near()),
         };
         let read = ReadParams {
             isolation,
@@ -115,12 +109,10 @@ impl FetchParams {
 
 /// The id of the broker that fetches, and the epoch of its registration.
 fn replica_of(request: &ApiRequest, body: &FetchRequest<'_>) -> (i32, i64) {
+    let state = &body.replica_state;
     match request.version() {
         ..REPLICA_STATE_SINCE => (body.replica_id, -1),
-        _ => (
-            body.replica_state.replica_id,
-            body.replica_state.replica_epoch,
-        ),
+        _ => (state.replica_id, state.replica_epoch),
     }
 }
 

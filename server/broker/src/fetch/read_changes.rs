@@ -88,29 +88,21 @@ impl Fetches {
     /// shards end their writes at slightly different times, and the client would send a fetch for each.
     fn park_during_write(&self, read: Box<ShardRead>) -> Option<Box<ShardRead>> {
         let (mut parts, session) = (self.parts.borrow_mut(), read.fetch.session);
-        let is_due = |part: &&mut SessionPart| {
-            let changes = &part.changes;
-            changes.needed.get().is_some()
-                && changes.expects_commit.take()
-                && !changes.reader.get().reads_to_end
+        let Some(SessionPart {
+            changes, parked, ..
+        }) = parts.get_mut(&session)
+        else {
+            return Some(read);
         };
-        match parts
-            .get_mut(&session)
-            .filter(|_| read.attempt == ReadAttempt::Repeated)
-            .filter(is_due)
-        {
-            None => Some(read),
-            Some(part) => {
-                let until = ring::timer::now() + WRITE_WAIT_MAX;
-                part.changes.needed.set(Some(Needed {
-                    bytes: 1,
-                    appends: 0,
-                }));
-                part.parked = Some((read, until));
-                self.set_deadline(until, Due::Parked(session));
-                None
-            }
+        let is_awaited = read.attempt == ReadAttempt::Repeated && changes.needed.get().is_some();
+        if !is_awaited || !changes.expects_commit.take() || changes.reader.get().reads_to_end {
+            return Some(read);
         }
+        let until = ring::timer::now() + WRITE_WAIT_MAX;
+        changes.needed.set(Some(Needed::ANY));
+        *parked = Some((read, until));
+        self.set_deadline(until, Due::Parked(session));
+        None
     }
 
     /// A part has got what its fetch lacks, or its parked read is due.
@@ -120,9 +112,7 @@ impl Fetches {
         match part {
             None => {}
             Some((_, Some((read, until)))) => {
-                self.deadlines
-                    .borrow_mut()
-                    .remove(&(until, Due::Parked(session)));
+                self.clear_deadline(until, Due::Parked(session));
                 self.read(shard, read);
             }
             Some((fetch, None)) if fetch.shard == self.id => self.wake(shard, fetch),
@@ -215,16 +205,14 @@ impl SessionPart {
         // Set before the read, so that bytes which arrive during a read from disk are counted.
         read.appends = self.changes.appends.take();
         self.changes.needed.set(read.wake_after);
-        std::mem::take(&mut self.remote)
-            .watcher
-            .inspect(|it| it.cancel());
+        self.remote = RemoteBudget::default();
     }
 
     fn read_marked(&mut self, shard: &Shard, read: &mut ShardRead) -> ColdReads {
         let (mut marked, mut cold_reads) = (std::mem::take(&mut self.marked), ColdReads::new());
         if shard.node.remote.is_some() {
-            marked
-                .sort_unstable_by_key(|slot| self.slots[*slot as usize].wanted.map(|it| it.place));
+            let place = |slot: &u32| self.slots[*slot as usize].wanted.map(|it| it.place);
+            marked.sort_unstable_by_key(place);
         }
         for slot in marked.drain(..) {
             let Some(wanted) = self.slots[slot as usize].wanted else {
@@ -232,24 +220,14 @@ impl SessionPart {
                 continue;
             };
             let (at, requested) = (read.results.len(), &wanted.partition);
-            read.results.push((
-                wanted.entry,
-                requested.max_bytes,
-                LogReadResult::failed(ErrorCode::None),
-            ));
-            let result = &mut read.results[at].2;
+            let mut result = LogReadResult::failed(ErrorCode::None);
             let partition = self.slots[slot as usize].partition.clone();
             let partition = partition.map_or_else(|| shard.hosted(&requested.key), Ok);
-            let read_one =
-                |it: &Rc<Partition>| self.read_one(shard, it, requested, read.attempt, result);
-            match partition
-                .as_ref()
-                .map_err(|error| *error)
-                .and_then(read_one)
-            {
+            let read_one = |it| self.read_one(shard, &it, requested, read.attempt, &mut result);
+            match partition.clone().and_then(read_one) {
                 Ok(cold) => cold_reads.extend(cold.map(|it| (at, it))),
                 Err(error) => {
-                    *result = LogReadResult::failed(error);
+                    result = LogReadResult::failed(error);
                     self.detach(slot);
                 }
             }
@@ -259,6 +237,7 @@ impl SessionPart {
             if !is_done || !partition.is_ok_and(|it| self.is_in_sync(&it)) {
                 self.changes.mark(slot);
             }
+            (read.results).push((wanted.entry, requested.max_bytes, result));
         }
         self.marked = marked;
         if read.attempt == ReadAttempt::First {
@@ -275,9 +254,8 @@ impl SessionPart {
         attempt: ReadAttempt,
         result: &mut LogReadResult,
     ) -> Result<Option<Box<ColdRead>>, ErrorCode> {
-        let cold = self
-            .params
-            .read(shard, partition, requested, attempt, result);
+        let params = &self.params;
+        let cold = params.read(shard, partition, requested, attempt, result);
         let cold = cold.inspect_err(|error| partition.counters.on_read_failed(*error))?;
         if result.error != ErrorCode::OffsetMovedToTieredStorage || self.params.follower.is_some() {
             return Ok(cold);
@@ -286,17 +264,12 @@ impl SessionPart {
             let changes = self.changes.clone();
             self.remote.watcher = Some(FetchWatcher::new(1, move || changes.wake()));
         }
-        self.params
-            .read_remote(shard, partition, requested, &mut self.remote, result)
+        params.read_remote(shard, partition, requested, &mut self.remote, result)
     }
 
     /// Each fetch of a follower that is not in sync may let it join.
     fn is_in_sync(&self, partition: &Partition) -> bool {
-        let has = |follower| {
-            partition
-                .leader()
-                .is_ok_and(|it| it.isr().contains(&follower))
-        };
+        let has = |id| partition.leader().is_ok_and(|it| it.isr().contains(&id));
         self.params.follower.is_none_or(|it| has(it.broker))
     }
 
@@ -324,7 +297,6 @@ impl SessionPart {
 impl Drop for SessionPart {
     fn drop(&mut self) {
         (0..self.slots.len()).for_each(|slot| self.detach(slot as u32));
-        self.remote.watcher.iter().for_each(|it| it.cancel());
     }
 }
 
@@ -345,26 +317,22 @@ impl ShardRead {
 
     /// Subtracts what the read has found from what its fetch is woken after.
     fn count_found(&self, changes: &Changes) {
-        let available = self
-            .results
-            .iter()
-            .map(|(_, max_bytes, it)| it.available_bytes(*max_bytes));
+        let results = self.results.iter();
+        let available = results.map(|(_, max_bytes, it)| it.available_bytes(*max_bytes));
         let found = available.fold(0, u64::saturating_add);
         let is_urgent = self.results.iter().any(|(.., it)| it.is_urgent());
         let needed = changes.needed.get().map(|needed| Needed {
             bytes: needed.bytes.saturating_sub(found).max(1),
             // A follower without records lingers only after the next append, so that no timer wakes an idle one.
-            appends: if found > 0 {
-                needed.appends.saturating_sub(self.appends)
-            } else {
-                0
+            appends: match found {
+                0 => 0,
+                _ => needed.appends.saturating_sub(self.appends),
             },
         });
         let awaits_store = self.results.iter().any(|(.., it)| it.store_wait.is_some());
         let has_enough = |it: &Needed| found >= self.min_bytes && it.appends == 0 && !awaits_store;
-        changes
-            .needed
-            .set(needed.filter(|it| !is_urgent && !has_enough(it)));
+        let needed = needed.filter(|it| !is_urgent && !has_enough(it));
+        changes.needed.set(needed);
     }
 }
 

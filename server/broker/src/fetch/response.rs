@@ -12,9 +12,9 @@ use protocol::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData,
 };
 use protocol::wire::{Records, WireEncoder};
-use ring::net::BytesOrFileSliceToSend;
+use ring::net::Piece;
 
-use super::byte_budget::{FetchByteBudget, FetchableBytes};
+use super::byte_budget::FetchByteBudget;
 use super::params::STORAGE_ERROR_SINCE;
 use super::session::Session;
 use super::session_cache::OpenSession;
@@ -50,16 +50,11 @@ pub(super) fn select(
 ) -> Option<Included> {
     let Session { entries, reads, .. } = session;
     let entry_of = |read: &(u32, _)| &entries[read.0 as usize];
-    let places = reads
-        .iter()
-        .enumerate()
-        .map(|(at, it)| (entry_of(it).place, entry_of(it).topic, at));
-    let mut included = Vec::from_iter(places);
+    let place = |(at, it)| (entry_of(it).place, entry_of(it).topic, at);
+    let mut included = Vec::from_iter(reads.iter().enumerate().map(place));
     included.sort_unstable();
-    let (mut budget, mut bytes) = (
-        FetchByteBudget::new(params.max_bytes as u32, params.first_batch),
-        0,
-    );
+    let mut budget = FetchByteBudget::new(params.max_bytes as u32, params.first_batch);
+    let mut bytes = 0;
     included.retain(|(.., at)| {
         let (entry, read) = (entry_of(&reads[*at]), &mut reads[*at].1);
         limit(&mut budget, entry.wanted.max_bytes as u32, read);
@@ -75,14 +70,9 @@ fn limit(budget: &mut FetchByteBudget, max_bytes: u32, read: &mut LogReadResult)
     let Some(slice) = &mut read.slice else {
         return;
     };
-    let (bytes, first_batch_bytes) = (slice.len(), slice.first_batch_bytes());
-    match budget.take(FetchableBytes {
-        bytes,
-        first_batch_bytes,
-        max_bytes,
-    }) {
+    match budget.take(slice.len(), slice.first_batch_bytes(), max_bytes) {
         0 => (read.slice, read.aborted) = (None, read.aborted.take().map(|_| Vec::new())),
-        taken if taken < bytes => slice.narrow(0..taken),
+        taken if taken < slice.len() => slice.narrow(0..taken),
         _ => {}
     }
 }
@@ -93,10 +83,9 @@ pub(super) fn withhold(request: &ApiRequest, mut session: OpenSession) -> Reques
         session_id: session.claim.id,
         ..Default::default()
     };
-    session
-        .reads
-        .iter_mut()
-        .for_each(|(_, read)| read.slice = None);
+    for (_, read) in &mut session.reads {
+        read.slice = None;
+    }
     session.keep();
     request.respond(&response, FetchResponse::encode)
 }
@@ -167,12 +156,11 @@ pub(super) fn write_read(
     let (entry, read) = &mut session.reads[at];
     let entry = &session.entries[*entry as usize];
     count_sent(shard, read);
+    let bytes = read.bytes() as u64;
     if request.metrics.is_of_follower() {
-        ShardCounterKind::ReplicationBytesOut.add(read.bytes() as u64);
+        ShardCounterKind::ReplicationBytesOut.add(bytes);
     } else if let Ok(route) = &session.topics[entry.topic as usize].route {
-        route
-            .counters
-            .add(TopicCounterKind::BytesOut, read.bytes() as u64);
+        route.counters.add(TopicCounterKind::BytesOut, bytes);
     }
     let is_deleted = || shard.route_by_id(entry.wanted.key.topic_id).is_none();
     if read.error == ErrorCode::NotLeaderOrFollower && is_deleted() {
@@ -193,22 +181,18 @@ pub(super) fn partition_data(
         producer_id: it.producer_id.0,
         first_offset: it.first_offset.0,
     };
+    let diverging = read.diverging.map(|end| EpochEndOffset {
+        epoch: end.epoch.0,
+        end_offset: end.end.0,
+    });
     PartitionData {
         partition_index: partition.0,
         error_code: read.error.code(),
         high_watermark: read.high_watermark.0,
         last_stable_offset: read.last_stable_offset.0,
         log_start_offset: read.log_start_offset.0,
-        diverging_epoch: read.diverging.map_or_else(EpochEndOffset::default, |end| {
-            EpochEndOffset {
-                epoch: end.epoch.0,
-                end_offset: end.end.0,
-            }
-        }),
-        aborted_transactions: read
-            .aborted
-            .as_ref()
-            .map(|all| all.iter().map(aborted).collect()),
+        diverging_epoch: diverging.unwrap_or_default(),
+        aborted_transactions: (read.aborted.as_ref()).map(|it| it.iter().map(aborted).collect()),
         preferred_read_replica: read.nearer_replica.map_or(NO_REPLICA, |broker| broker.0),
         records: Some(slices.add(read.slice.take())),
         ..Default::default()
@@ -230,7 +214,7 @@ impl Slices {
         Records::External { token, len }
     }
 
-    pub fn send(&mut self, token: u64, pieces: &mut Vec<BytesOrFileSliceToSend>) {
+    pub fn send(&mut self, token: u64, pieces: &mut Vec<Piece>) {
         let slice = self.0[token as usize].take();
         slice.expect("each slice is sent once").send(pieces);
     }

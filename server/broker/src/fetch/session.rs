@@ -22,6 +22,7 @@ use crate::shard::routes::TopicRoute;
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::fetch_records::{LogReadResult, PartitionToFetch};
 
+/// An idle session does not keep the memory that its busiest fetch has needed.
 const ROOM_PER_CHANGE: usize = 32;
 
 pub struct Session {
@@ -116,26 +117,24 @@ impl Session {
                 log_start_offset: Offset(part.log_start_offset),
                 max_bytes: part.partition_max_bytes.max(0) as usize,
             };
-            let key = *self
-                .entry_keys
-                .entry(entry_name(topic, part.partition))
-                .or_insert_with(|| {
-                    self.topics[topic as usize].entries += 1;
-                    self.next_place += 1;
-                    self.entries.insert(Entry {
-                        topic,
-                        wanted,
-                        place: self.next_place,
-                        slot: None,
-                        sent: None,
-                        read: None,
-                    }) as u32
-                });
+            let known = self.entry_keys.entry(entry_name(topic, part.partition));
+            let key = *known.or_insert_with(|| {
+                self.topics[topic as usize].entries += 1;
+                self.next_place += 1;
+                self.entries.insert(Entry {
+                    topic,
+                    wanted,
+                    place: self.next_place,
+                    slot: None,
+                    sent: None,
+                    read: None,
+                }) as u32
+            });
             let entry = &mut self.entries[key as usize];
             // A follower drops a response that arrives after its new epoch has begun.
-            entry
-                .sent
-                .take_if(|_| entry.wanted.current_leader_epoch != wanted.current_leader_epoch);
+            if entry.wanted.current_leader_epoch != wanted.current_leader_epoch {
+                entry.sent = None;
+            }
             wanted.key = entry.wanted.key;
             entry.wanted = wanted;
             self.named.push(key);
@@ -148,13 +147,9 @@ impl Session {
     }
 
     fn add_topic(&mut self, shard: &Shard, topic: &FetchTopic<'_>) -> u32 {
-        let requested = (Box::from(&*topic.topic), topic.topic_id);
-        *self
-            .topic_keys
-            .entry(requested)
-            .or_insert_with_key(|requested| {
-                self.topics.insert(Topic::find(shard, requested.clone())) as u32
-            })
+        let name = (Box::from(&*topic.topic), topic.topic_id);
+        let insert = |it: &TopicName| self.topics.insert(Topic::find(shard, it.clone())) as u32;
+        *self.topic_keys.entry(name).or_insert_with_key(insert)
     }
 
     /// Removes the partitions that the request lists for that.
@@ -182,8 +177,8 @@ impl Session {
     /// Passes the named partitions to their shards, or rejects them. After a change of the metadata or of the client's
     /// rights it looks at all partitions, so that a session does not outlast either.
     pub fn route(&mut self, shard: &Shard, authorizer: &RequestAuthorizer) {
-        let is_stale = std::mem::replace(&mut self.routes_version, shard.routes_version())
-            != self.routes_version;
+        let is_stale = self.routes_version != shard.routes_version();
+        self.routes_version = shard.routes_version();
         let mut has_changed = is_stale;
         if is_stale || authorizer.is_enabled() {
             for (_, topic) in &mut self.topics {
@@ -197,18 +192,19 @@ impl Session {
         let mut keys = std::mem::take(&mut self.named);
         for key in keys.drain(..) {
             if self.entries.contains(key as usize) {
-                self.route_entry(shard, key, Naming::Named);
+                self.route_entry(shard, key, true);
             }
         }
         if has_changed {
             keys.extend(self.entries.iter().map(|(key, _)| key as u32));
-            keys.drain(..)
-                .for_each(|key| self.route_entry(shard, key, Naming::Unnamed));
+            for key in keys.drain(..) {
+                self.route_entry(shard, key, false);
+            }
         }
         self.named = keys;
     }
 
-    fn route_entry(&mut self, shard: &Shard, key: u32, naming: Naming) {
+    fn route_entry(&mut self, shard: &Shard, key: u32, is_named: bool) {
         let entry = &self.entries[key as usize];
         let found =
             self.topics[entry.topic as usize].partition(shard, entry.wanted.key.partition.0);
@@ -216,7 +212,7 @@ impl Session {
             (entry.slot).map(|(part, _)| (entry.wanted.key, self.parts[part as usize].owner));
         if present != found.ok() {
             self.leave_part(key);
-        } else if present.is_some() && naming == Naming::Unnamed {
+        } else if present.is_some() && !is_named {
             return;
         }
         let (partition, owner) = match found {
@@ -250,6 +246,11 @@ impl Session {
             part.slots.remove(slot as usize);
             part.changes.push((slot, None));
         }
+    }
+
+    /// The number of shards that read for it.
+    pub fn shard_count(&self) -> usize {
+        self.parts.iter().filter(|it| !it.slots.is_empty()).count()
     }
 
     /// Replaces an earlier result of the same entry.
@@ -314,12 +315,6 @@ impl Session {
             }
         }
     }
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum Naming {
-    Named,
-    Unnamed,
 }
 
 impl Drop for Session {

@@ -7,7 +7,7 @@
 //! its session to itself.
 
 use std::collections::HashMap;
-use std::ops::{Deref, DerefMut};
+use std::ops::{Deref, DerefMut, Range};
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
@@ -24,7 +24,7 @@ use crate::shard::Shard;
 
 /// A session that was used within this time is only evicted for a larger one.
 const EVICTION_AFTER: Duration = Duration::from_secs(120);
-/// The limit of partitions in all sessions of consumers, and in those of followers, at about 250 bytes each. Beyond it
+/// The limit of partitions in all sessions of consumers, and in those of followers. Beyond it
 /// no sessions are created, and a session that grows is deleted, so that its client creates a new one.
 const PARTITIONS_MAX: usize = 256 * 1024;
 
@@ -35,7 +35,7 @@ pub struct SessionCache {
     /// The number of sessions that have existed, also for single fetches.
     count: u64,
     /// The ids of this shard, and the last that was used.
-    ids: (std::ops::Range<i32>, i32),
+    ids: (Range<i32>, i32),
 }
 
 #[derive(Default)]
@@ -76,11 +76,7 @@ impl Fetches {
         body: &FetchRequest<'_>,
     ) -> Result<OpenSession, ErrorCode> {
         let (mut claim, mut cache) = (SessionClaim::of(request, body), self.cache.borrow_mut());
-        let owner = shard
-            .config
-            .authorizer
-            .as_ref()
-            .map(|_| request.principal.clone());
+        let owner = (shard.config.authorizer.is_some()).then(|| request.principal.clone());
         let session = if claim.is_incremental() {
             cache.resume(claim, &owner, ring::timer::now())?
         } else {
@@ -175,7 +171,7 @@ impl SessionCache {
         SessionCache::new([slots.div_ceil(shard.count()), slots], first..first + count)
     }
 
-    fn new(slots_max: [usize; 2], ids: std::ops::Range<i32>) -> SessionCache {
+    fn new(slots_max: [usize; 2], ids: Range<i32>) -> SessionCache {
         SessionCache {
             by_id: HashMap::new(),
             rooms: slots_max.map(|slots_max| Room {
@@ -204,10 +200,7 @@ impl SessionCache {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
         // Its client cannot know yet what the running fetch returns.
-        let session = cached
-            .session
-            .take()
-            .ok_or(ErrorCode::InvalidFetchSessionEpoch)?;
+        let session = (cached.session.take()).ok_or(ErrorCode::InvalidFetchSessionEpoch)?;
         cached.claim.epoch = claim.epoch.checked_add(1).unwrap_or(1);
         cached.last_used = now;
         Ok(session)
@@ -231,16 +224,9 @@ impl SessionCache {
             return 0;
         }
         let (range, id) = &mut self.ids;
-        loop {
-            *id = if *id + 1 == range.end {
-                range.start
-            } else {
-                *id + 1
-            };
-            if !self.by_id.contains_key(id) {
-                break;
-            }
-        }
+        let mut after_last = (*id + 1..range.end).chain(range.clone());
+        let unused = after_last.find(|it| !self.by_id.contains_key(it));
+        *id = unused.expect("a shard has more ids than sessions");
         let cached = Cached {
             claim: SessionClaim { epoch: 1, ..claim },
             owner,
@@ -259,14 +245,10 @@ impl SessionCache {
     /// consumer's session evicts a smaller one.
     fn make_room(&mut self, is_follower: bool, size: usize, now: Instant) -> bool {
         let is_gone = |it: &Cached| it.session.is_some() && now >= it.last_used + EVICTION_AFTER;
-        let gone = self
-            .by_id
-            .iter()
-            .filter(|(_, it)| is_gone(it))
-            .map(|(id, _)| *id);
-        Vec::from_iter(gone)
-            .into_iter()
-            .for_each(|id| self.evict(id));
+        let gone = self.by_id.iter().filter(|(_, it)| is_gone(it));
+        for id in Vec::from_iter(gone.map(|(id, _)| *id)) {
+            self.evict(id);
+        }
         let room = &self.rooms[usize::from(is_follower)];
         if room.partitions + size > PARTITIONS_MAX {
             return false;

@@ -22,7 +22,7 @@ use crate::partition::changes::Needed;
 use crate::request::ApiRequest;
 use crate::request::response_queue::{PendingResponse, ResponseQueue};
 use crate::shard::Shard;
-use crate::shard_requests::fetch_records::{LogReadResult, ReadAttempt};
+use crate::shard_requests::fetch_records::ReadAttempt;
 use crate::shard_requests::remote_reads::{ERROR_DELAY, StoreWait};
 
 pub struct Fetch {
@@ -66,10 +66,8 @@ impl Fetches {
         params: FetchParams,
         then: Then,
     ) -> FetchId {
-        let (number, may_wait) = (
-            session.number,
-            params.min_bytes > 0 && ring::timer::now() < params.deadline,
-        );
+        let number = session.number;
+        let may_wait = params.min_bytes > 0 && ring::timer::now() < params.deadline;
         let key = self.running.borrow_mut().insert(Fetch {
             session,
             params,
@@ -83,29 +81,24 @@ impl Fetches {
             store_needed_since: None,
         });
         self.begin_round(shard, key, ReadAttempt::First);
+        self.id_of(key, number)
+    }
+
+    fn id_of(&self, key: usize, session: u64) -> FetchId {
+        let shard = self.id;
         FetchId {
-            shard: self.id,
+            shard,
             key,
-            session: number,
+            session,
         }
     }
 
     fn begin_round(self: &Rc<Self>, shard: &Rc<Shard>, key: usize, attempt: ReadAttempt) {
         let mut running = self.running.borrow_mut();
         let (fetch, mut own) = (&mut running[key], None);
-        let id = FetchId {
-            shard: self.id,
-            key,
-            session: fetch.session.number,
-        };
+        let id = self.id_of(key, fetch.session.number);
         // One of several shards is expected to contribute only its share.
-        let shares = fetch
-            .session
-            .parts
-            .iter()
-            .filter(|it| !it.slots.is_empty())
-            .count()
-            .max(1);
+        let shares = fetch.session.shard_count().max(1);
         let appends = fetch.linger().map_or(0, |(_, missing)| missing);
         let wake_after = fetch.may_wait.then_some(Needed {
             bytes: fetch.params.min_bytes.div_ceil(shares as u64),
@@ -115,10 +108,8 @@ impl Fetches {
             if part.slots.is_empty() && part.changes.is_empty() {
                 continue;
             }
-            let mut read = part
-                .read
-                .take()
-                .unwrap_or_else(|| ShardRead::new(id, index, &fetch.params.read));
+            let new = || ShardRead::new(id, index, &fetch.params.read);
+            let mut read = part.read.take().unwrap_or_else(new);
             (read.fetch, read.attempt, read.wake_after) = (id, attempt, wake_after);
             (read.params, read.min_bytes) = (fetch.params.read.clone(), fetch.params.min_bytes);
             std::mem::swap(&mut read.changes, &mut part.changes);
@@ -140,10 +131,8 @@ impl Fetches {
     /// A part has read.
     pub(super) fn on_read(self: &Rc<Self>, shard: &Rc<Shard>, mut read: Box<ShardRead>) {
         let (mut running, id) = (self.running.borrow_mut(), read.fetch);
-        let Some(fetch) = running
-            .get_mut(id.key)
-            .filter(|it| it.session.number == id.session)
-        else {
+        let fetch = running.get_mut(id.key);
+        let Some(fetch) = fetch.filter(|it| it.session.number == id.session) else {
             return; // Its connection has ended.
         };
         for (entry, _, result) in read.results.drain(..) {
@@ -162,10 +151,8 @@ impl Fetches {
     fn end_round(self: &Rc<Self>, shard: &Rc<Shard>, key: usize) {
         let mut running = self.running.borrow_mut();
         let (fetch, now) = (&mut running[key], ring::timer::now());
-        let until = fetch
-            .waits_until(shard, now)
-            .filter(|it| now < *it && !self.has_ended.get());
-        match until {
+        let until = fetch.waits_until(shard, now);
+        match until.filter(|it| now < *it && !shard.is_stopping()) {
             Some(until) if fetch.may_wait && !fetch.is_woken => {
                 fetch.waiting = Some((until, DelayedFetchTime::begin()));
                 self.set_deadline(until, Due::Fetch(key));
@@ -198,9 +185,7 @@ impl Fetches {
             fetch.is_woken = true;
             return;
         };
-        self.deadlines
-            .borrow_mut()
-            .remove(&(until, Due::Fetch(key)));
+        self.clear_deadline(until, Due::Fetch(key));
         fetch.waited += time.end();
         // Otherwise this round is expected to be the last, and no part should wake the fetch after its response.
         fetch.may_wait = fetch.params.min_bytes > 1 || fetch.linger().is_some();
@@ -222,21 +207,22 @@ impl Fetches {
         }
     }
 
+    pub(super) fn clear_deadline(&self, at: Instant, due: Due) {
+        self.deadlines.borrow_mut().remove(&(at, due));
+    }
+
     pub(super) async fn wake_forever(self: Rc<Self>, shard: Rc<Shard>) {
         let mut sessions = Vec::new();
         loop {
-            self.timer
-                .set(self.deadlines.borrow().first().map(|(at, _)| *at));
-            let until = self
-                .timer
-                .get()
-                .unwrap_or(ring::timer::now() + ring::timer::LONGEST);
+            let next = self.deadlines.borrow().first().map(|(at, _)| *at);
+            self.timer.set(next);
+            let until = next.unwrap_or(ring::timer::now() + ring::timer::LONGEST);
             first_of(self.woken.added.wait(), ring::timer::sleep_until(until)).await;
             std::mem::swap(&mut sessions, &mut self.woken.parts.borrow_mut());
-            sessions
-                .drain(..)
-                .for_each(|it| self.on_part_woken(&shard, it));
-            while let Some(due) = self.pop_due() {
+            for session in sessions.drain(..) {
+                self.on_part_woken(&shard, session);
+            }
+            while let Some(due) = self.pop_due(&shard) {
                 match due {
                     Due::Fetch(key) => self.resume(&shard, key),
                     Due::Parked(session) => self.on_part_woken(&shard, session),
@@ -245,32 +231,21 @@ impl Fetches {
         }
     }
 
-    fn pop_due(&self) -> Option<Due> {
+    fn pop_due(&self, shard: &Shard) -> Option<Due> {
         let mut deadlines = self.deadlines.borrow_mut();
-        let is_due = deadlines.first()?.0 <= ring::timer::now() || self.has_ended.get();
+        let is_due = deadlines.first()?.0 <= ring::timer::now() || shard.is_stopping();
         is_due.then(|| deadlines.pop_first())?.map(|(_, due)| due)
-    }
-
-    /// Lets all fetches respond, and none wait any more, because the node is stopping.
-    pub fn end(&self) {
-        self.has_ended.set(true);
-        self.woken.added.notify();
     }
 
     /// The number of fetches that wait.
     pub fn waiting(&self) -> usize {
-        self.running
-            .borrow()
-            .iter()
-            .filter(|(_, it)| it.waiting.is_some())
-            .count()
+        let all = self.running.borrow();
+        all.iter().filter(|(_, it)| it.waiting.is_some()).count()
     }
 
     /// Drops the fetches of a connection that has ended.
     pub fn abandon(&self, responses: &Rc<ResponseQueue>) {
-        self.remove(
-            |it| matches!(&it.then, Then::Respond(_, response) if response.is_in(responses)),
-        );
+        self.remove(|it| matches!(&it.then, Then::Respond(_, to) if to.is_in(responses)));
     }
 
     /// Drops the fetch of a task, if it still runs.
@@ -281,9 +256,7 @@ impl Fetches {
     fn remove(&self, selects: impl Fn(&Fetch) -> bool) {
         self.running.borrow_mut().retain(|key, fetch| {
             if let Some((until, _)) = fetch.waiting.as_ref().filter(|_| selects(fetch)) {
-                self.deadlines
-                    .borrow_mut()
-                    .remove(&(*until, Due::Fetch(key)));
+                self.clear_deadline(*until, Due::Fetch(key));
             }
             !selects(fetch)
         });
@@ -299,8 +272,8 @@ impl Fetch {
             if read.is_urgent() && (is_follower || !is_unavailable(read.error)) {
                 return None;
             }
-            let of_read =
-                read.available_bytes(self.session.entries[*entry as usize].wanted.max_bytes);
+            let max_bytes = self.session.entries[*entry as usize].wanted.max_bytes;
+            let of_read = read.available_bytes(max_bytes);
             available = available.saturating_add(of_read);
             // One batch may exceed the limit of its partition.
             excess = excess.max((read.bytes() as u64).saturating_sub(of_read));
@@ -308,7 +281,7 @@ impl Fetch {
         }
         let available = available.saturating_add(excess);
         let until = match self.linger() {
-            _ if self.session.parts.iter().all(|it| it.slots.is_empty()) => return None,
+            _ if self.session.shard_count() == 0 => return None,
             Some((until, _)) if available > 0 && self.params.min_bytes > 0 => {
                 until.min(self.params.deadline)
             }
@@ -328,18 +301,10 @@ impl Fetch {
         otherwise: Instant,
         has_records: bool,
     ) -> Instant {
-        let wait = shard
-            .borrow_live()
-            .tiering
-            .as_ref()
-            .map_or(Duration::ZERO, |it| it.fetch_wait_max);
-        let (now, reads) = (ring::timer::now(), &self.session.reads);
+        let configured = (shard.borrow_live().tiering.as_ref()).map(|it| it.fetch_wait_max);
+        let (wait, now) = (configured.unwrap_or_default(), ring::timer::now());
         let began = *self.store_needed_since.get_or_insert(now);
-        let waits = || {
-            reads
-                .iter()
-                .filter_map(|(_, it): &(_, LogReadResult)| it.store_wait)
-        };
+        let waits = || (self.session.reads.iter()).filter_map(|(_, it)| it.store_wait);
         let for_records = self.params.deadline.max(began + wait);
         let until = match has_records {
             true => otherwise,

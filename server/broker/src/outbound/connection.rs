@@ -23,17 +23,15 @@ use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{DecodeError, EncodeError, WireDecoder, WireEncoder};
-use ring::event::{
-    FirstFinishedFutureOutput, LocalNotify, OneshotReceiver, OneshotSender, first_of, oneshot,
-};
-use ring::net::{BytesOrFileSliceToSend, TcpStream};
+use ring::event::{First, LocalNotify, OneshotReceiver, OneshotSender, first_of, oneshot};
+use ring::net::{Piece, TcpStream};
 
 pub use self::negotiate_versions::BrokerConnectionWithApiVersions;
 use config::listeners::SecurityProtocol;
 use logging::repeated;
 use node::state::listener_security::{ListenerSecurity, ListenerSecurityRegistry};
 
-use crate::outbound::connection::login::InterBrokerReauthenticationState;
+use crate::outbound::connection::login::LoginState;
 use crate::request::SIZE_PREFIX_BYTES;
 use crate::request::frame::FrameReader;
 use crate::transport::{PlaintextOrTlsSocket, TransportError};
@@ -77,13 +75,13 @@ struct BrokerConnectionState {
     client_id: String,
     next_correlation_id: Cell<i32>,
     /// One piece for each of the last requests of `in_flight`.
-    unsent: RefCell<Vec<BytesOrFileSliceToSend>>,
+    unsent: RefCell<Vec<Piece>>,
     /// Notified when there is something to send.
     queued: LocalNotify,
-    in_flight: RefCell<VecDeque<InFlightInterBrokerRequest>>,
+    in_flight: RefCell<VecDeque<InFlightRequest>>,
     /// Notified when a response has arrived.
     responded: LocalNotify,
-    login: RefCell<Option<InterBrokerReauthenticationState>>,
+    login: RefCell<Option<LoginState>>,
     /// Gets the next response, during a login.
     login_response: Cell<Option<OneshotSender<Bytes>>>,
     /// Why TLS or SASL failed.
@@ -93,14 +91,14 @@ struct BrokerConnectionState {
     is_receiving: Cell<bool>,
 }
 
-struct InFlightInterBrokerRequest {
+struct InFlightRequest {
     correlation_id: i32,
     frame: OneshotSender<Bytes>,
 }
 
 /// Why a connection ends. The requests in flight get [`BrokerConnectionState::closed`].
 #[derive(Debug, thiserror::Error)]
-enum InterBrokerDisconnectReason {
+enum Disconnect {
     #[error("the broker closed it")]
     ByPeer,
     #[error(transparent)]
@@ -112,7 +110,7 @@ enum InterBrokerDisconnectReason {
 }
 
 /// A response that is not decoded yet.
-pub struct UndecodedInterBrokerResponse {
+pub struct ResponseFrame {
     /// The frame without its size.
     pub frame: Bytes,
     api: ApiKey,
@@ -130,15 +128,12 @@ pub struct PendingInterBrokerResponse {
 
 impl PendingInterBrokerResponse {
     /// Waits for the response. Closes the connection if it takes longer than `timeout`.
-    pub async fn response(
-        self,
-        timeout: Duration,
-    ) -> Result<UndecodedInterBrokerResponse, BrokerConnectionError> {
+    pub async fn response(self, timeout: Duration) -> Result<ResponseFrame, BrokerConnectionError> {
         let Ok(frame) = ring::timer::timeout(timeout, self.frame).await else {
             self.connection.transport.shutdown();
             return Err(BrokerConnectionError::ResponseTimeout(timeout));
         };
-        Ok(UndecodedInterBrokerResponse {
+        Ok(ResponseFrame {
             frame: frame.ok_or_else(|| self.connection.closed())?,
             api: self.api,
             version: self.version,
@@ -146,7 +141,7 @@ impl PendingInterBrokerResponse {
     }
 }
 
-impl UndecodedInterBrokerResponse {
+impl ResponseFrame {
     pub fn decode<'a, T>(
         &'a self,
         decode: impl FnOnce(&mut WireDecoder<'a>, i16) -> Result<T, DecodeError>,
@@ -252,12 +247,12 @@ impl BrokerConnection {
         encoder.patch_i32(0, size.map_err(|_| EncodeError::TooLong)?);
         shared.next_correlation_id.update(|id| id.wrapping_add(1));
         let (frame, response) = oneshot();
-        let in_flight = InFlightInterBrokerRequest {
+        let in_flight = InFlightRequest {
             correlation_id,
             frame,
         };
         shared.in_flight.borrow_mut().push_back(in_flight);
-        let request = BytesOrFileSliceToSend::Bytes(encoder.finish().bytes.into());
+        let request = Piece::Bytes(encoder.finish().bytes.into());
         shared.unsent.borrow_mut().push(request);
         shared.queued.notify();
         Ok(PendingInterBrokerResponse {
@@ -381,11 +376,11 @@ impl BrokerConnectionState {
     }
 
     async fn run(self: Rc<Self>) {
-        let (FirstFinishedFutureOutput::A(ended) | FirstFinishedFutureOutput::B(ended)) =
+        let (First::A(ended) | First::B(ended)) =
             first_of(self.receive(), self.send_queued()).await;
         if let Err(reason) = ended {
             tracing::debug!(client_id = %self.client_id, %reason, "a connection to a broker ended");
-            if let InterBrokerDisconnectReason::Transport(error @ TransportError::Tls(_)) = reason {
+            if let Disconnect::Transport(error @ TransportError::Tls(_)) = reason {
                 self.fail(error.to_string());
             }
         }
@@ -395,12 +390,12 @@ impl BrokerConnectionState {
         self.login_response.set(None);
     }
 
-    async fn receive(&self) -> Result<(), InterBrokerDisconnectReason> {
+    async fn receive(&self) -> Result<(), Disconnect> {
         let mut reader = FrameReader::of_responses();
         let mut frames = Vec::new();
         loop {
             if self.transport.receive(&mut reader, &mut frames).await? == 0 {
-                return Err(InterBrokerDisconnectReason::ByPeer);
+                return Err(Disconnect::ByPeer);
             }
             self.is_receiving
                 .set(self.transport.has_partial_frame(&reader));
@@ -410,7 +405,7 @@ impl BrokerConnectionState {
         }
     }
 
-    fn on_response(&self, frame: Bytes) -> Result<(), InterBrokerDisconnectReason> {
+    fn on_response(&self, frame: Bytes) -> Result<(), Disconnect> {
         if let Some(login) = self.login_response.take() {
             login.send(frame);
             return Ok(());
@@ -419,14 +414,11 @@ impl BrokerConnectionState {
         let found = frame.first_chunk().copied().map(i32::from_be_bytes);
         let first = self.in_flight.borrow_mut().pop_front();
         let first = first.filter(|first| Some(first.correlation_id) == found);
-        first
-            .ok_or(InterBrokerDisconnectReason::Unexpected)?
-            .frame
-            .send(frame);
+        first.ok_or(Disconnect::Unexpected)?.frame.send(frame);
         Ok(())
     }
 
-    async fn send_queued(&self) -> Result<(), InterBrokerDisconnectReason> {
+    async fn send_queued(&self) -> Result<(), Disconnect> {
         loop {
             while self.unsent.borrow().is_empty() {
                 self.queued.wait().await;
@@ -489,7 +481,7 @@ mod tests {
     }
 
     /// The response to a request, with an error code.
-    fn response(correlation_id: i32, error_code: i16) -> Vec<BytesOrFileSliceToSend> {
+    fn response(correlation_id: i32, error_code: i16) -> Vec<Piece> {
         let mut encoder = WireEncoder::new();
         encoder.i32(0);
         encoder.i32(correlation_id);
@@ -499,7 +491,7 @@ mod tests {
         };
         response.encode(&mut encoder, VERSION).unwrap();
         encoder.patch_i32(0, encoder.len() as i32 - 4);
-        vec![BytesOrFileSliceToSend::Bytes(encoder.finish().bytes.into())]
+        vec![Piece::Bytes(encoder.finish().bytes.into())]
     }
 
     async fn error_code(pending: PendingInterBrokerResponse) -> Result<i16, BrokerConnectionError> {

@@ -14,7 +14,7 @@ use protocol::error::ErrorCode;
 use protocol::topic_name::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use replication::Leader;
 
-use super::{AppendOutcome, Partition, PartitionMutableState, kafka_error};
+use super::{AppendOutcome, Partition, PartitionState, kafka_error};
 
 /// The default `request.timeout.ms` of producers: a rejection may wait this long behind other responses.
 pub(super) const REMEMBERED_FOR: Duration = Duration::from_secs(30);
@@ -63,7 +63,7 @@ impl Partition {
     }
 }
 
-impl PartitionMutableState {
+impl PartitionState {
     /// The outcome of an append that the log did not store.
     pub(super) fn outcome_of(&self, error: &AppendError, now: Instant) -> AppendOutcome {
         match (error, self.rejection) {

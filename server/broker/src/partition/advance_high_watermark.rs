@@ -12,14 +12,14 @@ use protocol::ids::Offset;
 use replication::{Leader, ReplicaRole};
 
 use super::delete_records::DelayedDeleteRecords;
-use super::{AppendOutcome, DelayedProduce, Partition, PartitionMutableState};
+use super::{AppendOutcome, DelayedProduce, Partition, PartitionState};
 
 /// An unknown number of committed bytes: more than any fetch waits for.
 pub(super) const UNKNOWN_BYTES: u64 = u64::MAX;
 
 /// The results of delayed requests. They are delivered when the partition's state is no longer borrowed.
 #[derive(Default)]
-pub(super) struct CompletedDelayedOperations {
+pub(super) struct Completed {
     pub(super) appends: Vec<(DelayedProduce, AppendOutcome)>,
     pub(super) deletions: Vec<(DelayedDeleteRecords, Result<Offset, ErrorCode>)>,
 }
@@ -29,7 +29,7 @@ impl Partition {
     /// the partition again.
     pub(super) fn update<T>(
         &self,
-        change: impl FnOnce(&mut PartitionMutableState, &mut CompletedDelayedOperations) -> T,
+        change: impl FnOnce(&mut PartitionState, &mut Completed) -> T,
     ) -> T {
         let mut completed = self.log_writer.spare_completed.take();
         let result = change(&mut self.state.borrow_mut(), &mut completed);
@@ -93,13 +93,13 @@ impl Partition {
     }
 }
 
-impl PartitionMutableState {
+impl PartitionState {
     /// Applies `progress` to this node's role. If that advances the high watermark, `bytes` more are
     /// committed, and the requests that waited for it are completed.
     pub(super) fn advance(
         &mut self,
         bytes: u64,
-        completed: &mut CompletedDelayedOperations,
+        completed: &mut Completed,
         progress: impl FnOnce(&mut ReplicaRole),
     ) {
         let (before, held_before) = (self.role.high_watermark(), self.held_at());
@@ -122,7 +122,7 @@ impl PartitionMutableState {
     }
 
     /// The log was truncated or replaced, or has lost old segments.
-    pub(super) fn on_records_removed(&mut self, completed: &mut CompletedDelayedOperations) {
+    pub(super) fn on_records_removed(&mut self, completed: &mut Completed) {
         let log = self.log.in_use();
         let range = log.local_start_offset()..log.log_end_offset();
         self.advance(UNKNOWN_BYTES, completed, |role| {
@@ -131,15 +131,12 @@ impl PartitionMutableState {
     }
 
     /// Rejects all waiting requests that only a leader can complete.
-    pub(super) fn reject_waiting(&mut self, completed: &mut CompletedDelayedOperations) {
+    pub(super) fn reject_waiting(&mut self, completed: &mut Completed) {
         self.appends.reject_uncommitted(completed);
         self.reject_deletions_and_fetches(completed);
     }
 
-    pub(super) fn reject_deletions_and_fetches(
-        &mut self,
-        completed: &mut CompletedDelayedOperations,
-    ) {
+    pub(super) fn reject_deletions_and_fetches(&mut self, completed: &mut Completed) {
         (self.deletions).fail(ErrorCode::NotLeaderOrFollower, |_| true, completed);
         self.fetches.wake_all();
     }

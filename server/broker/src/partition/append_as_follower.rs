@@ -13,9 +13,7 @@ use replication::ReplicaRole;
 
 use super::advance_high_watermark::UNKNOWN_BYTES;
 use super::truncate_log::TruncationTarget;
-use super::{
-    Acks, AppendOutcome, AppendOutcomes, DelayedProduce, Partition, PartitionMutableState,
-};
+use super::{Acks, AppendOutcome, AppendOutcomes, DelayedProduce, Partition, PartitionState};
 
 /// The limit of a wrapper's decompressed records.
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
@@ -29,9 +27,8 @@ pub struct LeaderOffsets {
 
 impl Partition {
     /// Queues what was fetched in the leader epoch `epoch` for the write at the end of this turn, and returns its size.
-    /// `done` gets the outcome, unless there is no complete batch. Its slot is that size, or 0 if the log was not fit for it.
-    /// What does not fit into one segment is fetched
-    /// again, so that nothing is appended behind batches that could not be written.
+    /// `done` gets the outcome, unless there is no complete batch. Its slot is that size, or 0 if the log could not be
+    /// truncated before it. What does not fit into one segment is fetched again, so that nothing is appended behind batches that could not be written.
     pub fn append_fetched(
         self: &Rc<Self>,
         mut records: Bytes,
@@ -124,7 +121,7 @@ impl Partition {
     }
 }
 
-impl PartitionMutableState {
+impl PartitionState {
     fn check_fetched(&self, batches: Bytes, epoch: LeaderEpoch) -> Result<QueuedAppend, ErrorCode> {
         let log = self.log.get().ok_or(ErrorCode::NotLeaderOrFollower)?;
         let append = AppendRequest {

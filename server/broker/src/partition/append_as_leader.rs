@@ -26,10 +26,10 @@ pub(super) struct ValidationQueue {
     /// See [`Partition::pause_appends`].
     is_paused: bool,
     /// Their bytes are in frames, which the shard's buffer budget limits.
-    waiting: VecDeque<AppendAwaitingValidation>,
+    waiting: VecDeque<Arrival>,
 }
 
-struct AppendAwaitingValidation {
+struct Arrival {
     batches: Bytes,
     origin: AppendOrigin,
     wait: DelayedProduce,
@@ -53,7 +53,11 @@ impl ValidationQueue {
         self.is_paused
     }
 
-    fn next_unless_paused(&mut self) -> Option<AppendAwaitingValidation> {
+    fn holds_back(&self) -> bool {
+        self.is_preparing || self.is_paused
+    }
+
+    fn next_unless_paused(&mut self) -> Option<Arrival> {
         self.waiting.pop_front_if(|_| !self.is_paused)
     }
 }
@@ -63,17 +67,12 @@ impl Partition {
     /// this partition at the end of the shard's turn are written together.
     pub fn append(self: &Rc<Self>, batches: Bytes, origin: AppendOrigin, wait: DelayedProduce) {
         self.counters.add(TopicCounterKind::TotalProduceRequests, 1);
-        let arrival = AppendAwaitingValidation {
+        let arrival = Arrival {
             batches,
             origin,
             wait,
         };
-        let ValidationQueue {
-            is_preparing,
-            is_paused,
-            ..
-        } = self.state.borrow().arriving;
-        if is_preparing || is_paused {
+        if self.state.borrow().arriving.holds_back() {
             self.state.borrow_mut().arriving.waiting.push_back(arrival);
         } else if let Some(large) = self.admit(arrival) {
             self.state.borrow_mut().arriving.is_preparing = true;
@@ -155,7 +154,7 @@ impl Partition {
     }
 
     /// Queues an append for the log or rejects it. Returns it if it takes long to prepare.
-    fn admit(self: &Rc<Self>, arrival: AppendAwaitingValidation) -> Option<OffloadedValidation> {
+    fn admit(self: &Rc<Self>, arrival: Arrival) -> Option<OffloadedValidation> {
         let state = self.state.borrow();
         let (wait, size) = (arrival.wait, ProducedRecordSetSize::of(&arrival.batches));
         let (Some(log), Some(leader)) = (state.log.get(), state.role.leader()) else {

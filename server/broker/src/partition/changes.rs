@@ -46,6 +46,13 @@ pub struct Needed {
     pub appends: u32,
 }
 
+impl Needed {
+    pub const ANY: Needed = Needed {
+        bytes: 1,
+        appends: 0,
+    };
+}
+
 /// A partition's place in a session.
 pub struct Subscription {
     pub changes: Rc<Changes>,

@@ -17,7 +17,7 @@ use node::clock;
 use ring::LowPriorityThreadPool;
 
 use super::Partition;
-use super::task_states::LogCleanupTaskState;
+use super::task_states::Cleaner;
 
 impl Partition {
     /// Plans a check of how dirty the log is, if it may be compacted.
@@ -50,7 +50,7 @@ impl Partition {
             let Some(planned) = planned else {
                 return Ok(());
             };
-            state.cleaner = LogCleanupTaskState::Compacting(stop_signal);
+            state.cleaner = Cleaner::Compacting(stop_signal);
             planned
         };
         let (compaction, ended) = self.compact_groups(helpers, compaction).await;
@@ -66,7 +66,7 @@ impl Partition {
             }
             Err(error) => Err(state.log.in_use().fail_compaction(&error)),
         };
-        state.cleaner = LogCleanupTaskState::Idle;
+        state.cleaner = Cleaner::Idle;
         drop(state);
         self.task_ended.notify();
         result
@@ -114,7 +114,7 @@ impl Partition {
 
     /// Stops a running compaction. It ends after its current step.
     pub(super) fn stop_compaction(&self) {
-        if let LogCleanupTaskState::Compacting(stop_signal) = &self.state.borrow().cleaner {
+        if let Cleaner::Compacting(stop_signal) = &self.state.borrow().cleaner {
             stop_signal.stop();
         }
     }

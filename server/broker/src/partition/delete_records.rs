@@ -9,8 +9,8 @@ use logging::rate_limit::LineLimit;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
-use super::advance_high_watermark::CompletedDelayedOperations;
-use super::{Partition, PartitionMutableState};
+use super::advance_high_watermark::Completed;
+use super::{Partition, PartitionState};
 use crate::partition::result_collector::ResultCollector;
 
 /// The value that means the high watermark in a request.
@@ -62,9 +62,9 @@ impl Partition {
     }
 }
 
-impl PartitionMutableState {
+impl PartitionState {
     /// Completes the deletions that all replicas have done.
-    pub(super) fn finish_deletions(&mut self, completed: &mut CompletedDelayedOperations) {
+    pub(super) fn finish_deletions(&mut self, completed: &mut Completed) {
         let pending = &mut self.deletions.0;
         if pending.is_empty() {
             return;
@@ -89,7 +89,7 @@ impl DeleteRecordsPurgatory {
         &mut self,
         error: ErrorCode,
         is_over: impl Fn(&DelayedDeleteRecords) -> bool,
-        completed: &mut CompletedDelayedOperations,
+        completed: &mut Completed,
     ) {
         let over = self.0.extract_if(.., |(_, wait)| is_over(wait));
         let over = over.map(|(_, wait)| (wait, Err(error)));

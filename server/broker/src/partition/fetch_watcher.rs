@@ -4,15 +4,14 @@
 //! Belongs to the shard that owns the partitions; the fetch may be on another one. Invariant: it is
 //! woken at most once.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 /// What a delayed fetch still needs from one shard, and the callback that wakes it.
 pub struct FetchWatcher {
     needed_bytes: Cell<u64>,
     /// `None` once the fetch is woken or cancelled.
-    wake: Cell<Option<Box<dyn FnOnce()>>>,
-    is_over: Cell<bool>,
+    wake: RefCell<Option<Box<dyn FnOnce()>>>,
 }
 
 impl FetchWatcher {
@@ -20,8 +19,7 @@ impl FetchWatcher {
     pub fn new(needed_bytes: u64, wake: impl FnOnce() + 'static) -> Rc<FetchWatcher> {
         Rc::new(FetchWatcher {
             needed_bytes: Cell::new(needed_bytes),
-            wake: Cell::new(Some(Box::new(wake))),
-            is_over: Cell::new(false),
+            wake: RefCell::new(Some(Box::new(wake))),
         })
     }
 
@@ -36,7 +34,6 @@ impl FetchWatcher {
 
     /// Wakes the fetch, regardless of the bytes that it still needs.
     pub fn wake(&self) {
-        self.is_over.set(true);
         if let Some(wake) = self.wake.take() {
             wake();
         }
@@ -50,12 +47,11 @@ impl FetchWatcher {
 
     /// Ends the wait without waking the fetch.
     pub fn cancel(&self) {
-        self.is_over.set(true);
         self.wake.take();
     }
 
     /// Whether the fetch was woken or cancelled.
     pub fn is_over(&self) -> bool {
-        self.is_over.get()
+        self.wake.borrow().is_none()
     }
 }

@@ -10,9 +10,9 @@ use engine::append::AppendError;
 use engine::{LogFlushScope, PlannedLogFlush};
 use ring::event::first_of;
 
-use super::task_states::LogFlushTaskState;
-use super::{Partition, PartitionMutableState};
-use crate::partition::unflushed_writes::LogWriteAwaitingFlush;
+use super::task_states::Flusher;
+use super::{Partition, PartitionState};
+use crate::partition::unflushed_writes::UnflushedWrite;
 
 /// The longest time that a flush waits for the producers of the last one to append again.
 const FLUSH_LINGER_MAX: Duration = Duration::from_millis(2);
@@ -54,7 +54,7 @@ impl Partition {
         while let Some(finished) = self.next_flushed(&offline) {
             self.complete_write(finished, &offline);
         }
-        self.state.borrow_mut().flusher = LogFlushTaskState::Idle;
+        self.state.borrow_mut().flusher = Flusher::Idle;
         self.task_ended.notify();
     }
 
@@ -67,11 +67,11 @@ impl Partition {
             if waiting >= enough {
                 return;
             }
-            state.flusher = LogFlushTaskState::Lingering(enough);
+            state.flusher = Flusher::Lingering(enough);
         }
         let timeout = ring::timer::sleep(FLUSH_LINGER_MAX);
         first_of(timeout, self.linger_ended.wait()).await;
-        self.state.borrow_mut().flusher = LogFlushTaskState::Busy;
+        self.state.borrow_mut().flusher = Flusher::Busy;
     }
 
     fn next_flush(&self) -> Option<PlannedLogFlush> {
@@ -85,7 +85,7 @@ impl Partition {
         log.start_flush(to)
     }
 
-    fn next_flushed(&self, flushed: &Result<(), AppendError>) -> Option<LogWriteAwaitingFlush> {
+    fn next_flushed(&self, flushed: &Result<(), AppendError>) -> Option<UnflushedWrite> {
         let mut state = self.state.borrow_mut();
         match flushed {
             Ok(()) => {
@@ -128,14 +128,13 @@ impl Partition {
     }
 }
 
-impl PartitionMutableState {
+impl PartitionState {
     /// Whether enough appends wait for the next flush. If so, it begins.
     pub(super) fn try_end_linger(&mut self) -> bool {
         let waiting = self.unflushed.appends();
-        let is_done =
-            matches!(self.flusher, LogFlushTaskState::Lingering(enough) if waiting >= enough);
+        let is_done = matches!(self.flusher, Flusher::Lingering(enough) if waiting >= enough);
         if is_done {
-            self.flusher = LogFlushTaskState::Busy;
+            self.flusher = Flusher::Busy;
         }
         is_done
     }

@@ -2,7 +2,7 @@
 //! completes those of a disk together, so that their responses and the fetches that they wake need one pass.
 //!
 //! One task does that for the whole shard. Only a write with more steps than adding batches, such as a roll, gets a task
-//! of its own. Invariant: a partition is here only while its `LogWriteTaskState` is busy, and only once.
+//! of its own. Invariant: a partition is here only while its `Writer` is busy, and only once.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -13,10 +13,10 @@ use std::task::{Context, Poll};
 use engine::{CompletedAppend, RunningLogWrite};
 use node::clock;
 use ring::event::{LocalNotify, first_of};
-use ring::{DiskWriteStallTrackingGuard, MountedFileSystem};
+use ring::{MountedFileSystem, PendingWrite};
 
 use super::Partition;
-use super::advance_high_watermark::CompletedDelayedOperations;
+use super::advance_high_watermark::Completed;
 
 /// Further writes begin a new group, so that the first ones do not wait long, and a slow disk shows progress.
 const GROUP_BYTES_MAX: usize = 1 << 20;
@@ -28,7 +28,7 @@ pub struct LogWriter {
     is_running: Cell<bool>,
     /// Empty lists that the partitions use in turn.
     pub(super) spare_appends: Cell<Vec<CompletedAppend>>,
-    pub(super) spare_completed: Cell<CompletedDelayedOperations>,
+    pub(super) spare_completed: Cell<Completed>,
 }
 
 type Writes = Vec<(Rc<Partition>, RunningLogWrite)>;
@@ -38,7 +38,7 @@ struct Group {
     disk: MountedFileSystem,
     bytes: usize,
     writes: Writes,
-    _pending: DiskWriteStallTrackingGuard,
+    _pending: PendingWrite,
 }
 
 #[derive(Default)]
@@ -66,7 +66,12 @@ impl LogWriter {
                 in_flight.complete(context);
                 Poll::<()>::Pending
             });
-            first_of(complete, self.added.wait()).await;
+            let added = async {
+                while self.queued.borrow().is_empty() {
+                    self.added.wait().await;
+                }
+            };
+            first_of(complete, added).await;
             ring::yield_to_end_of_turn().await;
             std::mem::swap(&mut partitions, &mut self.queued.borrow_mut());
             in_flight.start(&mut partitions);

@@ -16,7 +16,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use replication::Leader;
 
-use super::advance_high_watermark::CompletedDelayedOperations;
+use super::advance_high_watermark::Completed;
 use super::result_collector::ResultCollector;
 use super::{Acks, AppendOutcome, DelayedProduce};
 
@@ -45,7 +45,7 @@ struct UncommittedAppend {
 
 impl UncommittedAppend {
     /// The offsets are returned with an error too, as in Kafka.
-    fn complete(self, result: Result<(), ErrorCode>, completed: &mut CompletedDelayedOperations) {
+    fn complete(self, result: Result<(), ErrorCode>, completed: &mut Completed) {
         let outcome = AppendOutcome {
             error: result.err().unwrap_or(ErrorCode::None),
             ..self.outcome
@@ -90,7 +90,7 @@ impl UnacknowledgedAppends {
         token: u64,
         result: Result<LogAppendInfo, AppendOutcome>,
         leader: Option<&Leader>,
-        completed: &mut CompletedDelayedOperations,
+        completed: &mut Completed,
     ) {
         let (front, wait, size) = self.unwritten.pop_front().expect("a result has its waiter");
         if self.unwritten.is_empty() {
@@ -139,11 +139,7 @@ impl UnacknowledgedAppends {
     }
 
     /// The high watermark has advanced.
-    pub(super) fn on_committed(
-        &mut self,
-        leader: &Leader,
-        completed: &mut CompletedDelayedOperations,
-    ) {
+    pub(super) fn on_committed(&mut self, leader: &Leader, completed: &mut Completed) {
         while let Some(result) = (self.uncommitted.front()).and_then(|it| leader.outcome(it.end)) {
             let front = self.uncommitted.pop_front().expect("it has an outcome");
             front.complete(result, completed);
@@ -155,7 +151,7 @@ impl UnacknowledgedAppends {
     }
 
     /// Ends the waits for the high watermark whose deadline has passed.
-    pub(super) fn expire(&mut self, now: Instant, completed: &mut CompletedDelayedOperations) {
+    pub(super) fn expire(&mut self, now: Instant, completed: &mut Completed) {
         if self.rejected_by.is_some_and(|deadline| deadline <= now) {
             self.reject_uncommitted(completed);
         }
@@ -180,14 +176,14 @@ impl UnacknowledgedAppends {
         self.rejected_by.is_some()
     }
 
-    pub(super) fn end_wait_for_new_leader(&mut self, completed: &mut CompletedDelayedOperations) {
+    pub(super) fn end_wait_for_new_leader(&mut self, completed: &mut Completed) {
         if self.is_waiting_for_new_leader() {
             self.reject_uncommitted(completed);
         }
     }
 
     /// This node does not lead any more.
-    pub(super) fn reject_uncommitted(&mut self, completed: &mut CompletedDelayedOperations) {
+    pub(super) fn reject_uncommitted(&mut self, completed: &mut Completed) {
         self.rejected_by = None;
         for mut append in self.uncommitted.drain(..) {
             append.outcome = AppendOutcome::rejected(ErrorCode::NotLeaderOrFollower);
@@ -196,7 +192,7 @@ impl UnacknowledgedAppends {
     }
 
     /// The appends stay in the log's queue, and their results are dropped.
-    pub(super) fn reject_unwritten(&mut self, completed: &mut CompletedDelayedOperations) {
+    pub(super) fn reject_unwritten(&mut self, completed: &mut Completed) {
         for (_, wait, _) in &mut self.unwritten {
             let ignored = DelayedProduce {
                 acks: Acks::None,
@@ -209,7 +205,7 @@ impl UnacknowledgedAppends {
     }
 }
 
-fn reject(wait: DelayedProduce, completed: &mut CompletedDelayedOperations) {
+fn reject(wait: DelayedProduce, completed: &mut Completed) {
     let rejected = AppendOutcome::rejected(ErrorCode::NotLeaderOrFollower);
     completed.appends.push((wait, rejected));
 }

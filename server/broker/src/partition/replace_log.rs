@@ -8,7 +8,7 @@ use engine::log::Log;
 use engine::{CompletedFutureLogSwap, DelayedFileRemoval};
 
 use super::Partition;
-use super::task_states::{LogCleanupTaskState, LogFlushTaskState, LogWriteTaskState};
+use super::task_states::{Cleaner, Flusher, Writer};
 
 /// Keeps a partition's files unchanged until it is dropped.
 pub struct FilesGuard {
@@ -74,12 +74,12 @@ impl Drop for FilesGuard {
     fn drop(&mut self) {
         let partition = &self.partition;
         let mut state = partition.state.borrow_mut();
-        state.cleaner = LogCleanupTaskState::Idle;
-        state.flusher = LogFlushTaskState::Idle;
+        state.cleaner = Cleaner::Idle;
+        state.flusher = Flusher::Idle;
         let has_log = state.log.get().is_some();
         state.writer = match has_log {
-            true => LogWriteTaskState::Busy,
-            false => LogWriteTaskState::Idle,
+            true => Writer::Busy,
+            false => Writer::Idle,
         };
         drop(state);
         if has_log {

@@ -10,7 +10,7 @@ use node::clock;
 use ring::{DiskCallKind, MountedFileSystem};
 
 use super::Partition;
-use super::task_states::LogCleanupTaskState;
+use super::task_states::Cleaner;
 
 impl Partition {
     /// Deletes the segments that are due. Errors are logged; the next check tries again. `checkpoint` makes the log
@@ -26,7 +26,7 @@ impl Partition {
             let check =
                 log.and_then(|log| Some((log.check_retention(high_watermark)?, log.disk())));
             if check.is_some() {
-                state.cleaner = LogCleanupTaskState::Busy;
+                state.cleaner = Cleaner::Busy;
             }
             check
         };
@@ -37,7 +37,7 @@ impl Partition {
             Ok(None) => {}
             Err(error) => self.warn("check", &error),
         }
-        self.state.borrow_mut().cleaner = LogCleanupTaskState::Idle;
+        self.state.borrow_mut().cleaner = Cleaner::Idle;
         self.task_ended.notify();
     }
 

@@ -13,10 +13,10 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::role_change_effects::ReplicaRoleKind;
 use replication::{AssignedReplicasAndIsr, Follower, Leader, MakeLeaderParams, ReplicaRole};
 
-use super::advance_high_watermark::{CompletedDelayedOperations, UNKNOWN_BYTES};
+use super::advance_high_watermark::{Completed, UNKNOWN_BYTES};
 use super::replica_metrics::PartitionReassignmentMetricState;
-use super::task_states::{LogFlushTaskState, LogWriteTaskState};
-use super::{Partition, PartitionMutableState};
+use super::task_states::{Flusher, Writer};
+use super::{Partition, PartitionState};
 
 /// The role that the metadata gives `me` at the start of a leader epoch. Records below `log_end` can be
 /// committed.
@@ -117,8 +117,8 @@ impl Partition {
             // The batches of a write are of the epoch in which they were accepted. Others wait, or a busy
             // partition would never take its role.
             let holds_back = self.hold_back_appends();
-            let declines = |state: &PartitionMutableState| state.disk_waits.declines_leadership;
-            self.wait_until(|state| state.writer == LogWriteTaskState::Idle || declines(state))
+            let declines = |state: &PartitionState| state.disk_waits.declines_leadership;
+            self.wait_until(|state| state.writer == Writer::Idle || declines(state))
                 .await;
             if !declines(&self.state.borrow()) {
                 self.update(|state, completed| state.begin_epoch(me, metadata, completed));
@@ -151,8 +151,7 @@ impl Partition {
     }
 
     async fn wait_for_writes(&self) {
-        self.wait_until(|state| state.writer == LogWriteTaskState::Idle)
-            .await;
+        self.wait_until(|state| state.writer == Writer::Idle).await;
     }
 
     /// Whether producers get no response before the broker that has replaced this one leads.
@@ -195,13 +194,8 @@ impl Partition {
     }
 }
 
-impl PartitionMutableState {
-    fn begin_epoch(
-        &mut self,
-        me: BrokerId,
-        metadata: &PartitionImage,
-        completed: &mut CompletedDelayedOperations,
-    ) {
+impl PartitionState {
+    fn begin_epoch(&mut self, me: BrokerId, metadata: &PartitionImage, completed: &mut Completed) {
         if metadata.leader_epoch <= self.role.epoch() {
             return; // A later role was taken while it waited for the writes.
         }
@@ -242,8 +236,8 @@ impl PartitionMutableState {
 
     fn is_busy(&self) -> bool {
         self.arriving.is_busy()
-            || self.writer != LogWriteTaskState::Idle
-            || self.flusher != LogFlushTaskState::Idle
+            || self.writer != Writer::Idle
+            || self.flusher != Flusher::Idle
             || !self.cleaner.is_idle()
     }
 }

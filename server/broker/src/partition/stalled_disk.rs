@@ -51,7 +51,7 @@ type Place = fn(&mut DiskOperations) -> &mut Option<DiskOperation>;
 pub(super) struct DiskWait<'a> {
     partition: &'a Partition,
     place: Place,
-    _pending: ring::DiskWriteStallTrackingGuard,
+    _pending: ring::PendingWrite,
 }
 
 impl Drop for DiskWait<'_> {

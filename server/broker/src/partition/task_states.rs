@@ -7,7 +7,7 @@ use engine::compact::CompactionStopSignal;
 
 /// Who writes to the log: the shard's `log_writer`, or a task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum LogWriteTaskState {
+pub(super) enum Writer {
     /// Nothing is queued or being written.
     #[default]
     Idle,
@@ -19,12 +19,12 @@ pub(super) enum LogWriteTaskState {
     ReservedForHold,
 }
 
-impl LogWriteTaskState {
+impl Writer {
     /// Becomes busy if it is idle. Returns whether it was.
     pub(super) fn try_begin(&mut self) -> bool {
-        let is_idle = *self == LogWriteTaskState::Idle;
+        let is_idle = *self == Writer::Idle;
         if is_idle {
-            *self = LogWriteTaskState::Busy;
+            *self = Writer::Busy;
         }
         is_idle
     }
@@ -33,12 +33,12 @@ impl LogWriteTaskState {
     /// busy.
     pub(super) fn try_hold(&mut self) -> bool {
         match self {
-            LogWriteTaskState::Idle | LogWriteTaskState::ReservedForHold => {
-                *self = LogWriteTaskState::Busy;
+            Writer::Idle | Writer::ReservedForHold => {
+                *self = Writer::Busy;
                 true
             }
-            LogWriteTaskState::Busy | LogWriteTaskState::BusyHoldRequested => {
-                *self = LogWriteTaskState::BusyHoldRequested;
+            Writer::Busy | Writer::BusyHoldRequested => {
+                *self = Writer::BusyHoldRequested;
                 false
             }
         }
@@ -47,15 +47,15 @@ impl LogWriteTaskState {
     /// Ends a turn between two writes. `Partition::hold` is next if it waits.
     pub(super) fn end(&mut self) {
         *self = match self {
-            LogWriteTaskState::BusyHoldRequested => LogWriteTaskState::ReservedForHold,
-            _ => LogWriteTaskState::Idle,
+            Writer::BusyHoldRequested => Writer::ReservedForHold,
+            _ => Writer::Idle,
         };
     }
 }
 
 /// The task that flushes the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum LogFlushTaskState {
+pub(super) enum Flusher {
     /// Nothing is due.
     #[default]
     Idle,
@@ -65,12 +65,12 @@ pub(super) enum LogFlushTaskState {
     Lingering(usize),
 }
 
-impl LogFlushTaskState {
+impl Flusher {
     /// Becomes busy if it is idle. Returns whether it was.
     pub(super) fn try_begin(&mut self) -> bool {
-        let is_idle = *self == LogFlushTaskState::Idle;
+        let is_idle = *self == Flusher::Idle;
         if is_idle {
-            *self = LogFlushTaskState::Busy;
+            *self = Flusher::Busy;
         }
         is_idle
     }
@@ -78,7 +78,7 @@ impl LogFlushTaskState {
 
 /// The task that deletes or replaces old segments.
 #[derive(Debug, Default)]
-pub(super) enum LogCleanupTaskState {
+pub(super) enum Cleaner {
     /// No task changes old segments.
     #[default]
     Idle,
@@ -88,16 +88,16 @@ pub(super) enum LogCleanupTaskState {
     Compacting(Arc<CompactionStopSignal>),
 }
 
-impl LogCleanupTaskState {
+impl Cleaner {
     pub(super) fn is_idle(&self) -> bool {
-        matches!(self, LogCleanupTaskState::Idle)
+        matches!(self, Cleaner::Idle)
     }
 
     /// Becomes busy if it is idle. Returns whether it was.
     pub(super) fn try_begin(&mut self) -> bool {
         let is_idle = self.is_idle();
         if is_idle {
-            *self = LogCleanupTaskState::Busy;
+            *self = Cleaner::Busy;
         }
         is_idle
     }
@@ -105,13 +105,11 @@ impl LogCleanupTaskState {
 
 #[cfg(test)]
 mod tests {
-    use super::LogWriteTaskState::{self, Busy, BusyHoldRequested, Idle, ReservedForHold};
+    use super::Writer::{self, Busy, BusyHoldRequested, Idle, ReservedForHold};
 
     #[test]
     fn writer_transitions() {
-        let after = |mut writer: LogWriteTaskState, step: fn(&mut LogWriteTaskState) -> bool| {
-            (step(&mut writer), writer)
-        };
+        let after = |mut writer: Writer, step: fn(&mut Writer) -> bool| (step(&mut writer), writer);
         // From, after `try_begin`, after `try_hold`, after `end`.
         let moves = [
             (Idle, (true, Busy), (true, Busy), Idle),
@@ -124,18 +122,15 @@ mod tests {
             ),
         ];
         for (mut from, begun, held, ended) in moves {
-            assert_eq!(after(from, LogWriteTaskState::try_begin), begun, "{from:?}");
-            assert_eq!(after(from, LogWriteTaskState::try_hold), held, "{from:?}");
+            assert_eq!(after(from, Writer::try_begin), begun, "{from:?}");
+            assert_eq!(after(from, Writer::try_hold), held, "{from:?}");
             from.end();
             assert_eq!(from, ended);
         }
         assert_eq!(
-            after(ReservedForHold, LogWriteTaskState::try_begin),
+            after(ReservedForHold, Writer::try_begin),
             (false, ReservedForHold)
         );
-        assert_eq!(
-            after(ReservedForHold, LogWriteTaskState::try_hold),
-            (true, Busy)
-        );
+        assert_eq!(after(ReservedForHold, Writer::try_hold), (true, Busy));
     }
 }

@@ -13,7 +13,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 use replication::ReplicaRole;
 
-use super::{Partition, PartitionMutableState};
+use super::{Partition, PartitionState};
 
 /// What is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -160,7 +160,7 @@ fn keep_committed(log: &Log, end: Offset, high_watermark: Offset) {
     }
 }
 
-impl PartitionMutableState {
+impl PartitionState {
     pub(super) fn lend_log(&mut self, epoch: LeaderEpoch) -> Option<Log> {
         if !matches!(self.role, ReplicaRole::Following(_)) || self.role.epoch() != epoch {
             return None;

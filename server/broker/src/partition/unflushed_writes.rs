@@ -9,7 +9,7 @@ use engine::CompletedAppend;
 use protocol::ids::Offset;
 
 /// A write that was returned to the log.
-pub struct LogWriteAwaitingFlush {
+pub struct UnflushedWrite {
     /// The result of each append.
     pub done: Vec<CompletedAppend>,
     /// The number of bytes that the log grew by.
@@ -22,15 +22,15 @@ pub struct LogWriteAwaitingFlush {
 
 /// The writes that wait for a flush, oldest first.
 #[derive(Default)]
-pub struct LogWritesAwaitingFlush {
-    writes: VecDeque<LogWriteAwaitingFlush>,
+pub struct UnflushedWrites {
+    writes: VecDeque<UnflushedWrite>,
     /// The number of appends in all writes.
     appends: usize,
 }
 
-impl LogWritesAwaitingFlush {
+impl UnflushedWrites {
     /// Queues a write, or returns it if it need not wait for a flush.
-    pub fn admit(&mut self, write: LogWriteAwaitingFlush) -> Option<LogWriteAwaitingFlush> {
+    pub fn admit(&mut self, write: UnflushedWrite) -> Option<UnflushedWrite> {
         if self.writes.is_empty() && !write.must_flush {
             return Some(write);
         }
@@ -40,7 +40,7 @@ impl LogWritesAwaitingFlush {
     }
 
     /// Removes the next write that can be acknowledged after a flush up to `recovery_point`.
-    pub fn release(&mut self, recovery_point: Offset) -> Option<LogWriteAwaitingFlush> {
+    pub fn release(&mut self, recovery_point: Offset) -> Option<UnflushedWrite> {
         let front = self.writes.front()?;
         if front.must_flush && front.log_end > recovery_point {
             return None;
@@ -58,7 +58,7 @@ impl LogWritesAwaitingFlush {
     }
 
     /// Removes the next write, flushed or not.
-    pub fn take_first(&mut self) -> Option<LogWriteAwaitingFlush> {
+    pub fn take_first(&mut self) -> Option<UnflushedWrite> {
         let first = self.writes.pop_front()?;
         self.appends -= first.done.len();
         Some(first)
@@ -69,8 +69,8 @@ impl LogWritesAwaitingFlush {
 mod tests {
     use super::*;
 
-    fn write(log_end: i64, must_flush: bool) -> LogWriteAwaitingFlush {
-        LogWriteAwaitingFlush {
+    fn write(log_end: i64, must_flush: bool) -> UnflushedWrite {
+        UnflushedWrite {
             done: Vec::new(),
             bytes: 1,
             log_end: Offset(log_end),
@@ -78,7 +78,7 @@ mod tests {
         }
     }
 
-    fn ends(unflushed: &mut LogWritesAwaitingFlush, recovery_point: i64) -> Vec<i64> {
+    fn ends(unflushed: &mut UnflushedWrites, recovery_point: i64) -> Vec<i64> {
         std::iter::from_fn(|| unflushed.release(Offset(recovery_point)))
             .map(|write| write.log_end.0)
             .collect()
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn a_flush_releases_the_writes_that_it_covers_in_order() {
-        let mut unflushed = LogWritesAwaitingFlush::default();
+        let mut unflushed = UnflushedWrites::default();
         assert!(unflushed.admit(write(3, false)).is_some());
         for (log_end, must_flush) in [(5, true), (6, false), (9, true), (9, false)] {
             assert!(unflushed.admit(write(log_end, must_flush)).is_none());

@@ -92,11 +92,8 @@ impl WaitingFetches {
     pub(super) fn on_replica_progress(&self, leader: &Leader) {
         for session in &self.sessions {
             let reader = session.changes.reader.get();
-            if reader.may_be_redirected
-                || reader
-                    .follower
-                    .is_some_and(|it| !leader.isr().contains(&it))
-            {
+            let may_join = |id| !leader.isr().contains(&id);
+            if reader.may_be_redirected || reader.follower.is_some_and(may_join) {
                 session.mark();
             }
         }

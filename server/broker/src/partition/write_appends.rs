@@ -10,8 +10,8 @@ use engine::{LogFlushScope, LogWriteResult, PlannedLogWrite};
 use protocol::ids::TimestampMs;
 
 use super::Partition;
-use super::task_states::LogWriteTaskState;
-use crate::partition::unflushed_writes::LogWriteAwaitingFlush;
+use super::task_states::Writer;
+use crate::partition::unflushed_writes::UnflushedWrite;
 
 impl Partition {
     /// Has the queued appends written at the end of this turn. The caller has made the writer busy, and gives it up.
@@ -40,7 +40,7 @@ impl Partition {
     /// `None` if the writer's turn has ended.
     pub(super) fn next_write(&self, now: TimestampMs) -> Option<PlannedLogWrite> {
         let state = &mut *self.state.borrow_mut();
-        if state.writer != LogWriteTaskState::BusyHoldRequested {
+        if state.writer != Writer::BusyHoldRequested {
             let log = state.log.in_use();
             if std::mem::take(&mut state.release_wanted)
                 && let Some(release) = log.start_release(now)
@@ -71,12 +71,12 @@ impl Partition {
     }
 
     /// Returns a completed write to the log.
-    fn take_back(&self, written: LogWriteResult) -> LogWriteAwaitingFlush {
+    fn take_back(&self, written: LogWriteResult) -> UnflushedWrite {
         let mut state = self.state.borrow_mut();
         let log = state.log.in_use();
         let mut done = self.log_writer.spare_appends.take();
         let bytes = log.finish_write(written, &mut done);
-        LogWriteAwaitingFlush {
+        UnflushedWrite {
             done,
             bytes,
             log_end: log.log_end_offset(),
@@ -84,7 +84,7 @@ impl Partition {
         }
     }
 
-    fn complete_or_await_flush(self: &Rc<Self>, finished: LogWriteAwaitingFlush) {
+    fn complete_or_await_flush(self: &Rc<Self>, finished: UnflushedWrite) {
         let mut state = self.state.borrow_mut();
         let completable = state.unflushed.admit(finished);
         if state.try_end_linger() {
@@ -104,7 +104,7 @@ impl Partition {
     /// Completes the appends of a write, or lets them wait for the high watermark.
     pub(super) fn complete_write(
         &self,
-        mut finished: LogWriteAwaitingFlush,
+        mut finished: UnflushedWrite,
         flushed: &Result<(), AppendError>,
     ) {
         let now = ring::timer::now();

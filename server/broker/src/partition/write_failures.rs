@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use engine::append::{AppendError, LogAppendInfo};
 
-use super::{Partition, PartitionMutableState};
+use super::{Partition, PartitionState};
 
 /// The times of the first and the last failure since the last successful write.
 #[derive(Debug, Clone, Copy)]
@@ -40,7 +40,7 @@ impl Partition {
     }
 }
 
-impl PartitionMutableState {
+impl PartitionState {
     /// An append ended at this time.
     pub(super) fn on_written(&mut self, result: &Result<LogAppendInfo, AppendError>, at: Instant) {
         match result {

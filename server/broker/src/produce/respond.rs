@@ -18,7 +18,7 @@ use protocol::wire::WireEncoder;
 
 use crate::partition::AppendOutcome;
 use crate::partition_walker::{PartitionWalker, Step};
-use crate::request::{ApiRequest, ConnectionCloseReason, EncodedResponse, RequestOutcome};
+use crate::request::{ApiRequest, CloseReason, EncodedResponse, RequestOutcome};
 use crate::shard::Shard;
 
 type ResponseStep<'a> = Step<TopicProduceData<'a>, (PartitionProduceData<'a>, AppendOutcome)>;
@@ -113,7 +113,7 @@ impl<'a> Response<'a> {
         };
         // As in Kafka, the codes count although no response has them.
         count_error_codes(request.api, &codes);
-        Err(ConnectionCloseReason(format!(
+        Err(CloseReason(format!(
             "a produce request with acks=0 failed with {}",
             error.name()
         )))

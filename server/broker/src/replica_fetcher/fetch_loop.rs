@@ -13,10 +13,10 @@ use node::state::integer_hash_map::{TrustedKeyHashBuilder, TrustedKeyMap};
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use replication::fetch_session::FetchSessionHandler;
-use ring::event::{FirstFinishedFutureOutput, LocalNotify, first_of};
+use ring::event::{First, LocalNotify, first_of};
 
 use super::fetch_rate::ReplicaFetchRateMeter;
-use super::fetch_state::{FollowedPartition, PartitionFetchState};
+use super::fetch_state::{Activity, FollowedPartition};
 use super::topic_id_mapping::TopicNames;
 use crate::outbound::backoff::RetryBackoff;
 use crate::outbound::connection::{BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT};
@@ -113,7 +113,7 @@ impl ReplicaFetcher {
             self.topics.borrow_mut().add(&topic, key.topic_id);
         }
         let delay_end = replica.partition.fetch_delay_end();
-        let first = delay_end.map_or(PartitionFetchState::Fetching, PartitionFetchState::Paused);
+        let first = delay_end.map_or(Activity::Fetching, Activity::Paused);
         self.begin(&replica, first);
         self.has_new_partitions.set(true);
         self.added.notify();
@@ -186,13 +186,13 @@ impl ReplicaFetcher {
             self.has_new_partitions.set(false);
             let fetched = self.fetch(shard, &connection);
             match first_of(fetched, self.new_partition_timeout(&connection)).await {
-                FirstFinishedFutureOutput::A(Err(ReplicaFetchError::Connection(
-                    BrokerConnectionError::Closed,
-                ))) if !has_responded => {
+                First::A(Err(ReplicaFetchError::Connection(BrokerConnectionError::Closed)))
+                    if !has_responded =>
+                {
                     return Err(ReplicaFetchError::NoResponse);
                 }
-                FirstFinishedFutureOutput::A(fetched) => fetched?,
-                FirstFinishedFutureOutput::B(()) => {
+                First::A(fetched) => fetched?,
+                First::B(()) => {
                     self.session.borrow_mut().on_failure(None);
                     return Ok(());
                 }
@@ -245,7 +245,7 @@ impl ReplicaFetcher {
         let is_over = |it: &mut Rc<FollowedPartition>| it.pause_end().is_none_or(|end| end <= now);
         let over: Vec<_> = self.paused.borrow_mut().extract_if(.., is_over).collect();
         for replica in over {
-            self.begin(&replica, PartitionFetchState::Fetching);
+            self.begin(&replica, Activity::Fetching);
         }
     }
 
@@ -260,23 +260,23 @@ impl ReplicaFetcher {
     /// The log of a replica is written or truncated until [`ReplicaFetcher::end_work`].
     pub(super) fn begin_work(&self, replica: &Rc<FollowedPartition>) {
         self.busy.set(self.busy.get() + 1);
-        self.begin(replica, PartitionFetchState::Busy);
+        self.begin(replica, Activity::Busy);
     }
 
     /// The log of a replica was written or truncated.
     pub(super) fn end_work(&self, replica: &Rc<FollowedPartition>, result: Result<(), ErrorCode>) {
         self.busy.set(self.busy.get() - 1);
         let next = match result {
-            Ok(()) => PartitionFetchState::Fetching,
+            Ok(()) => Activity::Fetching,
             // It follows another leader, or none.
-            Err(ErrorCode::NotLeaderOrFollower) => PartitionFetchState::Stopped,
+            Err(ErrorCode::NotLeaderOrFollower) => Activity::Stopped,
             Err(error) => {
                 let (next, consequence) = match replica.partition.is_offline() {
                     true => (
-                        PartitionFetchState::Stopped,
+                        Activity::Stopped,
                         "the partition is not copied any more, because its log directory failed",
                     ),
-                    false => (PartitionFetchState::paused_for(self.backoff), "retrying"),
+                    false => (Activity::paused_for(self.backoff), "retrying"),
                 };
                 tracing::error!(
                     partition = %replica.partition.name(),
@@ -292,7 +292,7 @@ impl ReplicaFetcher {
     }
 
     /// Begins an activity, unless the partition was removed or follows the leader of another epoch.
-    pub(super) fn begin(&self, replica: &Rc<FollowedPartition>, activity: PartitionFetchState) {
+    pub(super) fn begin(&self, replica: &Rc<FollowedPartition>, activity: Activity) {
         let key = replica.partition.key;
         let replicas = self.replicas.borrow();
         let known = replicas.get(&key);
@@ -303,17 +303,17 @@ impl ReplicaFetcher {
         replica.activity.set(activity);
         let mut session = self.session.borrow_mut();
         match activity {
-            PartitionFetchState::Fetching => session.fetch(key),
-            PartitionFetchState::Busy | PartitionFetchState::Stopped => session.exclude(key),
-            PartitionFetchState::Paused(_) => {
+            Activity::Fetching => session.fetch(key),
+            Activity::Busy | Activity::Stopped => session.exclude(key),
+            Activity::Paused(_) => {
                 session.exclude(key);
                 self.paused.borrow_mut().push(replica.clone());
             }
-            PartitionFetchState::Tiered => {
+            Activity::Tiered => {
                 session.exclude(key);
                 self.tiered.borrow_mut().push(replica.clone());
             }
-            PartitionFetchState::OutOfRange => {
+            Activity::OutOfRange => {
                 session.exclude(key);
                 self.out_of_range.borrow_mut().push(replica.clone());
             }

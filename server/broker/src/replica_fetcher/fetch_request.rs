@@ -15,7 +15,7 @@ use protocol::messages::fetch::{
 use replication::fetch_session::SessionFields;
 
 use super::fetch_loop::{ReplicaFetchError, ReplicaFetcher};
-use super::fetch_state::PartitionFetchState;
+use super::fetch_state::Activity;
 use crate::outbound::connection::{BrokerConnection, error_of};
 use crate::shard::Shard;
 
@@ -141,7 +141,7 @@ impl ReplicaFetcher {
     fn position_of(&self, key: &TopicIdPartition, bytes_max: i32) -> Option<FetchPartition> {
         let replica = self.replicas.borrow().get(key).cloned()?;
         let Ok(position) = replica.partition.fetch_position() else {
-            self.begin(&replica, PartitionFetchState::Stopped);
+            self.begin(&replica, Activity::Stopped);
             return None;
         };
         replica.requested.set(Some(position));

@@ -13,8 +13,8 @@ use protocol::wire::Records;
 use replication::{AfterFetch, EpochEnd, LeaderFetchResult};
 
 use super::fetch_loop::ReplicaFetcher;
-use super::fetch_state::{FollowedPartition, PartitionFetchState};
-use crate::outbound::connection::{UndecodedInterBrokerResponse, error_of};
+use super::fetch_state::{Activity, FollowedPartition};
+use crate::outbound::connection::{ResponseFrame, error_of};
 use crate::partition::append_as_follower::LeaderOffsets;
 use crate::partition::truncate_log::TruncationTarget;
 use crate::partition::{AppendOutcome, AppendOutcomes};
@@ -25,7 +25,7 @@ impl ReplicaFetcher {
     pub(super) fn take(
         self: &Rc<Self>,
         shard: &Shard,
-        received: &UndecodedInterBrokerResponse,
+        received: &ResponseFrame,
         response: FetchResponse<'_>,
     ) {
         for topic in response.responses {
@@ -54,7 +54,7 @@ impl ReplicaFetcher {
         frame: &Bytes,
         data: PartitionData<'_>,
     ) {
-        let (Some(requested), PartitionFetchState::Fetching) =
+        let (Some(requested), Activity::Fetching) =
             (replica.requested.get(), replica.activity.get())
         else {
             return; // Its epoch began after the request.
@@ -114,14 +114,14 @@ impl ReplicaFetcher {
             }
             AfterFetch::Truncate(end) => self.truncate(replica, TruncationTarget::To(end)),
             AfterFetch::BeginAt(start) => self.truncate(replica, TruncationTarget::BeginAt(start)),
-            AfterFetch::RequestRange => self.begin(replica, PartitionFetchState::OutOfRange),
-            AfterFetch::SkipTiered => self.begin(replica, PartitionFetchState::Tiered),
-            AfterFetch::Fetch => self.begin(replica, PartitionFetchState::Fetching),
+            AfterFetch::RequestRange => self.begin(replica, Activity::OutOfRange),
+            AfterFetch::SkipTiered => self.begin(replica, Activity::Tiered),
+            AfterFetch::Fetch => self.begin(replica, Activity::Fetching),
             AfterFetch::Pause => {
                 let pause = replica.retry.borrow_mut().on_failure(self.backoff);
-                self.begin(replica, PartitionFetchState::paused_for(pause));
+                self.begin(replica, Activity::paused_for(pause));
             }
-            AfterFetch::AwaitEpoch => self.begin(replica, PartitionFetchState::Stopped),
+            AfterFetch::AwaitEpoch => self.begin(replica, Activity::Stopped),
         }
     }
 
@@ -136,23 +136,19 @@ impl ReplicaFetcher {
             replica.on_fetched();
             // If its log start has changed, the leader must know: it waits for that.
             if replica.partition.fetch_position().ok() != replica.requested.get() {
-                self.begin(replica, PartitionFetchState::Fetching);
+                self.begin(replica, Activity::Fetching);
             }
             return;
         }
         if ring::buffer::pool().is_over_limit() && shard.is_stalled_for_memory(&replica.partition) {
             // The write would keep the memory of the whole response.
-            return self.begin(replica, PartitionFetchState::paused_for(self.backoff));
+            return self.begin(replica, Activity::paused_for(self.backoff));
         }
         self.begin_work(replica);
-        match replica
-            .partition
-            .append_fetched(records, epoch, replica.clone())
-        {
+        let done = replica.clone();
+        match replica.partition.append_fetched(records, epoch, done) {
             Ok(1..) => {}
-            Ok(0) => replica
-                .clone()
-                .put(0, AppendOutcome::rejected(ErrorCode::None)),
+            Ok(0) => (replica.clone()).put(0, AppendOutcome::rejected(ErrorCode::None)),
             Err(error) => self.end_work(replica, Err(error)),
         }
     }

@@ -18,7 +18,7 @@ pub struct FollowedPartition {
     pub(super) fetcher: Weak<ReplicaFetcher>,
     /// The position in the last request that named it.
     pub requested: Cell<Option<FollowerFetchPosition>>,
-    pub activity: Cell<PartitionFetchState>,
+    pub activity: Cell<Activity>,
     /// The backoff after rejected fetches. It is short at first: a new leader may not know its epoch yet, and
     /// producers wait for this follower.
     pub retry: RefCell<RetryBackoff>,
@@ -30,7 +30,7 @@ pub struct FollowedPartition {
 
 /// The state of a followed partition. Only those in `Fetching` are in the fetch session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PartitionFetchState {
+pub enum Activity {
     /// Its next records are fetched.
     Fetching,
     /// Its log is written or truncated, or waits for the remote store.
@@ -45,9 +45,9 @@ pub enum PartitionFetchState {
     Stopped,
 }
 
-impl PartitionFetchState {
-    pub fn paused_for(pause: Duration) -> PartitionFetchState {
-        PartitionFetchState::Paused(ring::timer::now() + pause)
+impl Activity {
+    pub fn paused_for(pause: Duration) -> Activity {
+        Activity::Paused(ring::timer::now() + pause)
     }
 }
 
@@ -60,7 +60,7 @@ impl FollowedPartition {
             partition,
             fetcher,
             requested: Cell::new(None),
-            activity: Cell::new(PartitionFetchState::Fetching),
+            activity: Cell::new(Activity::Fetching),
             retry: RefCell::default(),
             leader_offsets: Cell::new((LeaderOffsets::default(), LeaderEpoch::NONE)),
             lag: Cell::new(0),
@@ -77,30 +77,26 @@ impl FollowedPartition {
     pub fn update_lag(&self) {
         if let Ok(log) = self.partition.log() {
             let high_watermark = self.leader_offsets.get().0.high_watermark;
-            self.lag.set(
-                high_watermark
-                    .0
-                    .saturating_sub(log.log_end_offset().0)
-                    .max(0),
-            );
+            let lag = high_watermark.0.saturating_sub(log.log_end_offset().0);
+            self.lag.set(lag.max(0));
         }
     }
 
     pub fn pause_end(&self) -> Option<Instant> {
         match self.activity.get() {
-            PartitionFetchState::Paused(end) => Some(end),
+            Activity::Paused(end) => Some(end),
             _ => None,
         }
     }
 
     /// The activity that begins in place of `wanted`. A log without leader epochs is not fetched before it
     /// is truncated, which follows from the leader's range.
-    pub fn permitted(&self, wanted: PartitionFetchState) -> PartitionFetchState {
-        if wanted == PartitionFetchState::Fetching
+    pub fn permitted(&self, wanted: Activity) -> Activity {
+        if wanted == Activity::Fetching
             && let Some(position) = self.partition.unconfirmed_position()
         {
             self.requested.set(Some(position));
-            return PartitionFetchState::OutOfRange;
+            return Activity::OutOfRange;
         }
         wanted
     }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::fetch_loop::ReplicaFetcher;
-use super::fetch_state::{FollowedPartition, PartitionFetchState};
+use super::fetch_state::{Activity, FollowedPartition};
 use crate::shard::Shard;
 
 impl ReplicaFetcher {
@@ -20,14 +20,13 @@ impl ReplicaFetcher {
             return;
         }
         let is_held_back = |replica: &&Rc<FollowedPartition>| {
-            replica.activity.get() == PartitionFetchState::Fetching
-                && replica.partition.may_pause_fetching()
+            replica.activity.get() == Activity::Fetching && replica.partition.may_pause_fetching()
         };
         let replicas = self.replicas.borrow();
         let held_back: Vec<_> = replicas.values().filter(is_held_back).cloned().collect();
         drop(replicas);
         for replica in held_back {
-            self.begin(&replica, PartitionFetchState::Paused(now + pause));
+            self.begin(&replica, Activity::Paused(now + pause));
         }
     }
 }

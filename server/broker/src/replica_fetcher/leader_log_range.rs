@@ -16,8 +16,7 @@ use replication::LeaderFetchResult;
 use super::fetch_loop::{ReplicaFetchError, ReplicaFetcher};
 use super::fetch_state::FollowedPartition;
 use crate::outbound::connection::{
-    BrokerConnection, BrokerConnectionError, PendingInterBrokerResponse,
-    UndecodedInterBrokerResponse, error_of,
+    BrokerConnection, BrokerConnectionError, PendingInterBrokerResponse, ResponseFrame, error_of,
 };
 use crate::shard::Shard;
 
@@ -118,7 +117,7 @@ pub(super) fn send_request(
 }
 
 pub(super) fn offsets(
-    received: &UndecodedInterBrokerResponse,
+    received: &ResponseFrame,
 ) -> Result<OffsetsByPartition, BrokerConnectionError> {
     let response = received.decode(ListOffsetsResponse::decode)?;
     let mut offsets = OffsetsByPartition::new();

@@ -25,7 +25,7 @@ use replication::AfterFetch;
 use tiering::Segment;
 
 use super::fetch_loop::ReplicaFetcher;
-use super::fetch_state::{FollowedPartition, PartitionFetchState};
+use super::fetch_state::{Activity, FollowedPartition};
 use super::leader_log_range::{OffsetQuery, OffsetsByPartition, offsets, send_request};
 use crate::outbound::connection::{BrokerConnection, BrokerConnectionError};
 use crate::shard::Shard;
@@ -71,7 +71,7 @@ impl ReplicaFetcher {
         let searched = self.search(shard, connection, &replicas).await;
         for replica in replicas
             .iter()
-            .filter(|it| it.activity.get() == PartitionFetchState::Tiered)
+            .filter(|it| it.activity.get() == Activity::Tiered)
         {
             self.take_step(shard, replica, AfterFetch::Pause, None);
         }
@@ -108,7 +108,7 @@ impl ReplicaFetcher {
                 std::mem::take(&mut searches).into_iter().zip(confirmed)
             {
                 if is_confirmed {
-                    self.begin(&search.replica, PartitionFetchState::Busy);
+                    self.begin(&search.replica, Activity::Busy);
                     ring::spawn(self.clone().restart(shard.clone(), search));
                 } else {
                     search.candidates.pop();

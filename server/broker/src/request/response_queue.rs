@@ -6,12 +6,10 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use node::metrics::requests::{
-    CompletedRequestTimes, HandlerMetricLabelAndRemoteTime, RunningRequestTimes,
-};
+use node::metrics::requests::{CompletedRequestTimes, HandlerNotes, RunningRequestTimes};
 use ring::event::LocalNotify;
 
-use crate::request::{ConnectionCloseReason, RequestOutcome};
+use crate::request::{CloseReason, RequestOutcome};
 
 /// The outcome of a request, until it is sent.
 pub struct QueuedResponse {
@@ -109,7 +107,7 @@ impl PendingResponse {
         let PendingResponse { mut slot, times } = self;
         let times = match &outcome {
             Ok(response) => times.complete(&response.metrics),
-            Err(_) => times.complete(&HandlerMetricLabelAndRemoteTime::default()),
+            Err(_) => times.complete(&HandlerNotes::default()),
         };
         slot.put(outcome, Some(times));
     }
@@ -125,6 +123,10 @@ impl ResponseSlot {
         self.put(outcome, None);
     }
 
+    pub fn close(self, reason: String) {
+        self.fill(Err(CloseReason(reason)));
+    }
+
     fn put(&mut self, outcome: RequestOutcome, times: Option<CompletedRequestTimes>) {
         self.filled = true;
         let response = QueuedResponse { outcome, times };
@@ -135,7 +137,7 @@ impl ResponseSlot {
 impl Drop for ResponseSlot {
     fn drop(&mut self) {
         if !self.filled {
-            let reason = ConnectionCloseReason("its request was dropped unanswered".to_owned());
+            let reason = CloseReason("its request was dropped unanswered".to_owned());
             self.put(Err(reason), None);
         }
     }
@@ -143,13 +145,13 @@ impl Drop for ResponseSlot {
 
 #[cfg(test)]
 mod tests {
-    use ring::net::BytesOrFileSliceToSend;
+    use ring::net::Piece;
 
     use super::*;
     use crate::request::EncodedResponse;
 
     fn respond(text: &'static str) -> RequestOutcome {
-        Ok(EncodedResponse::new(vec![BytesOrFileSliceToSend::Bytes(
+        Ok(EncodedResponse::new(vec![Piece::Bytes(
             bytes::Bytes::from_static(text.as_bytes()),
         )]))
     }
@@ -159,13 +161,11 @@ mod tests {
         queue.ready(&mut outcomes).await;
         let text = |queued: &QueuedResponse| match &queued.outcome {
             Ok(response) => match response.pieces.first() {
-                Some(BytesOrFileSliceToSend::Bytes(bytes)) => {
-                    String::from_utf8_lossy(bytes).into_owned()
-                }
-                Some(BytesOrFileSliceToSend::File { .. }) => "file".to_owned(),
+                Some(Piece::Bytes(bytes)) => String::from_utf8_lossy(bytes).into_owned(),
+                Some(Piece::File { .. }) => "file".to_owned(),
                 None => "none".to_owned(),
             },
-            Err(ConnectionCloseReason(reason)) => reason.clone(),
+            Err(CloseReason(reason)) => reason.clone(),
         };
         outcomes.iter().map(text).collect()
     }

@@ -74,12 +74,9 @@ impl<R: Send + 'static> Lists<R> {
     pub fn send(&self) {
         self.is_due.set(false);
         for to in self.filled.borrow_mut().drain(..) {
-            let (list, receive) = (
-                std::mem::take(&mut self.by_shard.borrow_mut()[to.0]),
-                self.receive,
-            );
-            self.outbox
-                .post(to, Box::new(move |there| receive(there, list)));
+            let list = std::mem::take(&mut self.by_shard.borrow_mut()[to.0]);
+            let receive = self.receive;
+            (self.outbox).post(to, Box::new(move |there| receive(there, list)));
         }
     }
 
@@ -99,7 +96,9 @@ impl<R: Send + 'static> Lists<R> {
 
     async fn send_forever(self: Rc<Self>) {
         loop {
-            self.added.wait().await;
+            while self.filled.borrow().is_empty() {
+                self.added.wait().await;
+            }
             let due = async {
                 while !self.is_due.get() && !self.filled.borrow().is_empty() {
                     self.added.wait().await;

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ring::buffer::{BufferPoolAccountingGuard, pool};
+use ring::buffer::{MemoryCharge, pool};
 
 /// Smaller requests need no permit.
 pub const LARGE_REQUEST_BYTES: usize = 256 * 1024;
@@ -33,17 +33,17 @@ pub struct LargeRequestMemoryQueue {
 
 /// Allows one connection to receive the rest of its request although the memory limit is exceeded. Without it
 /// all connections could wait for each other with partial requests. It is released on drop.
-pub struct ExceedMemoryLimitPermit {
+pub struct ExceedPermit {
     _priority: Rc<()>,
 }
 
 /// The memory of one large request and its response, counted until this is dropped.
-pub struct LargeRequestMemoryPermit {
-    charge: BufferPoolAccountingGuard,
+pub struct MemoryPermit {
+    charge: MemoryCharge,
     _held: Arc<()>,
 }
 
-impl LargeRequestMemoryPermit {
+impl MemoryPermit {
     pub fn resize(&mut self, bytes: usize) {
         self.charge.resize(bytes);
     }
@@ -51,15 +51,15 @@ impl LargeRequestMemoryPermit {
 
 impl LargeRequestMemoryQueue {
     /// Waits for a permit of `bytes`.
-    pub async fn admit(&self, bytes: usize) -> LargeRequestMemoryPermit {
+    pub async fn admit(&self, bytes: usize) -> MemoryPermit {
         let turn = LargeRequestMemoryQueueEntry::new(self);
         let mut wait = MemoryWaitWarningTimer::begin();
         while !self.may_begin(turn.number, bytes) {
             wait.log_if_long();
             ring::timer::sleep(MEMORY_CHECK_INTERVAL).await;
         }
-        LargeRequestMemoryPermit {
-            charge: BufferPoolAccountingGuard::new(bytes),
+        MemoryPermit {
+            charge: MemoryCharge::new(bytes),
             _held: self.held.clone(),
         }
     }
@@ -70,9 +70,9 @@ impl LargeRequestMemoryQueue {
     }
 
     /// Returns the priority permit, unless a connection holds it.
-    pub fn try_priority(&self) -> Option<ExceedMemoryLimitPermit> {
+    pub fn try_priority(&self) -> Option<ExceedPermit> {
         let is_free = Rc::strong_count(&self.priority) == 1;
-        is_free.then(|| ExceedMemoryLimitPermit {
+        is_free.then(|| ExceedPermit {
             _priority: self.priority.clone(),
         })
     }

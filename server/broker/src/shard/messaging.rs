@@ -30,7 +30,7 @@ pub trait ShardRequest: Send + 'static {
     type Response: Send + 'static;
 
     /// Handles the request on the receiving shard.
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>);
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>);
 }
 
 /// Work for the shard whose mailbox it is in.
@@ -40,18 +40,18 @@ pub type ShardMessage = Box<dyn FnOnce(&Rc<Shard>) + Send>;
 pub const MAILBOX_MESSAGES_MAX: usize = 4096;
 
 /// Sends the response to a shard request.
-pub enum ShardResponseSender<A> {
+pub enum Responder<A> {
     /// The request came from this shard.
     Local(OneshotSender<A>),
     /// The request came from another shard. The outbox is that of the responding shard.
     Remote(ShardResponseAddress<A>, Rc<ShardOutbox>),
 }
 
-impl<A: Send + 'static> ShardResponseSender<A> {
+impl<A: Send + 'static> Responder<A> {
     pub fn put(self, response: A) {
         let (to, from) = match self {
-            ShardResponseSender::Local(sender) => return sender.send(response),
-            ShardResponseSender::Remote(handle, from) => (handle, from),
+            Responder::Local(sender) => return sender.send(response),
+            Responder::Remote(handle, from) => (handle, from),
         };
         let (requester, call) = (to.requester, to.call);
         if requester == from.own_id {
@@ -73,8 +73,8 @@ pub struct ShardResponseAddress<A> {
 
 impl<A> ShardResponseAddress<A> {
     /// Converts the handle into a sender, on the shard that will respond.
-    pub fn done(self, shard: &Shard) -> ShardResponseSender<A> {
-        ShardResponseSender::Remote(self, shard.outbox.clone())
+    pub fn done(self, shard: &Shard) -> Responder<A> {
+        Responder::Remote(self, shard.outbox.clone())
     }
 }
 
@@ -190,7 +190,7 @@ impl Shard {
     ) -> PendingShardResponse<Q::Response> {
         if to == self.id {
             let (sender, receiver) = oneshot();
-            request.serve(self, ShardResponseSender::Local(sender));
+            request.serve(self, Responder::Local(sender));
             return PendingShardResponse {
                 receiver,
                 call: None,

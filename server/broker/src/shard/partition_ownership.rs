@@ -12,7 +12,7 @@ use node::TopicIdPartition;
 use node::state::partition_owners::PartitionOwnerTable;
 use node::state::shard_placement::{ReplicasToPlaceOnShards, ShardPlacementPlanner};
 
-use super::messaging::{ShardRequest, ShardResponseSender};
+use super::messaging::{Responder, ShardRequest};
 use super::{METADATA_SHARD, STEPS_MAX, Shard, ShardId};
 
 impl Shard {
@@ -84,7 +84,7 @@ struct InstallPartitionOwnersShardRequest(PartitionOwnerTable);
 impl ShardRequest for InstallPartitionOwnersShardRequest {
     type Response = ();
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<()>) {
         shard.owners.replace(self.0);
         shard.forget_routes();
         done.put(());

@@ -14,7 +14,7 @@ use protocol::error::ErrorCode;
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition};
 use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::messaging::{Responder, ShardRequest};
 
 /// One partition of a produce request.
 pub struct PartitionToAppend {
@@ -39,7 +39,7 @@ pub struct AppendShardRequest {
 impl ShardRequest for AppendShardRequest {
     type Response = Vec<AppendOutcome>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<AppendOutcome>>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<AppendOutcome>>) {
         let gather = ResultCollector::new(self.partitions.len(), |outcomes| done.put(outcomes));
         self.append(shard, &gather);
     }
@@ -100,21 +100,11 @@ impl PartitionToAppend {
             partition.on_rejected(ErrorCode::RequestTimedOut);
             return Err(reject(&partition.topic, ErrorCode::RequestTimedOut));
         }
-        let is_known = |producer| {
-            partition
-                .log()
-                .is_ok_and(|log| log.knows_producer(producer))
-        };
-        first_batches.admit(
-            self.of_topic(ProducedTopic::Name(&partition.topic)),
-            now,
-            is_known,
-        )?;
-        first_batches.admit(
-            self.of_topic(ProducedTopic::Id(self.key.topic_id)),
-            now,
-            is_known,
-        )?;
+        let is_known = |id| partition.log().is_ok_and(|log| log.knows_producer(id));
+        let name = ProducedTopic::Name(&partition.topic);
+        for topic in [name, ProducedTopic::Id(self.key.topic_id)] {
+            first_batches.admit(self.of_topic(topic), now, is_known)?;
+        }
         Ok(partition)
     }
 

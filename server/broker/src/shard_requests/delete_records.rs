@@ -10,7 +10,7 @@ use protocol::ids::Offset;
 use crate::partition::delete_records::DelayedDeleteRecords;
 use crate::partition::result_collector::ResultCollector;
 use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::messaging::{Responder, ShardRequest};
 
 /// One partition of a DeleteRecords request.
 pub struct DeleteRecordsTarget {
@@ -29,7 +29,7 @@ pub struct DeleteRecordsShardRequest {
 impl ShardRequest for DeleteRecordsShardRequest {
     type Response = Vec<Result<Offset, ErrorCode>>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let gather = ResultCollector::new(self.partitions.len(), |results| done.put(results));
         for (slot, requested) in self.partitions.iter().enumerate() {
             let Some(partition) = shard.partition(&requested.key) else {

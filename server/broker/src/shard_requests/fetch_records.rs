@@ -11,7 +11,7 @@ mod remote_plan;
 
 use config::topic_log::DownConversionSettings;
 use engine::log::Log;
-use engine::{LogReadError, LogReadRange, ReadyOrPendingLogRead};
+use engine::{LogRead, LogReadError, LogReadRange};
 use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
@@ -205,7 +205,7 @@ impl ReadParams {
         }
         Ok(match (records, aborted) {
             (None, None) => None,
-            (Some(ReadyOrPendingLogRead::Ready(slice)), None) => {
+            (Some(LogRead::Ready(slice)), None) => {
                 result.set_records(RecordSlice::File(slice));
                 None
             }

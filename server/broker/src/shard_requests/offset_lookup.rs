@@ -12,7 +12,7 @@ use ring::event::{OneshotReceiver, oneshot};
 
 use crate::partition::kafka_error;
 use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::messaging::{Responder, ShardRequest};
 use crate::shard_requests::fetch_records::FetchIsolation;
 use crate::shard_requests::remote_reads::search::{self, Deadline};
 
@@ -38,7 +38,7 @@ pub struct ListOffsetsShardRequest {
 impl ShardRequest for ListOffsetsShardRequest {
     type Response = Vec<Found>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let mut searches = self.begin_remote_searches(&shard).into_iter().peekable();
@@ -166,7 +166,7 @@ pub struct EpochEndOffsetsShardRequest {
 impl ShardRequest for EpochEndOffsetsShardRequest {
     type Response = Vec<Result<Option<LeaderEpochEnd>, ErrorCode>>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let results = self.partitions.iter().map(|requested| {
             let partition = shard.partition(&requested.key);
             let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;

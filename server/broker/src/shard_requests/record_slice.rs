@@ -7,7 +7,7 @@ use std::ops::{ControlFlow, Range};
 use bytes::Bytes;
 use engine::{LogSlice, SliceBatch, TailSlice};
 use protocol::ids::Offset;
-use ring::net::BytesOrFileSliceToSend;
+use ring::net::Piece;
 
 #[derive(Debug, Clone)]
 pub enum RecordSlice {
@@ -83,17 +83,15 @@ impl RecordSlice {
     }
 
     /// Adds it to what is sent.
-    pub fn send(self, pieces: &mut Vec<BytesOrFileSliceToSend>) {
+    pub fn send(self, pieces: &mut Vec<Piece>) {
         match self {
-            Self::Tail(slice) => {
-                pieces.extend(slice.into_pieces().map(BytesOrFileSliceToSend::Bytes))
-            }
-            Self::File(slice) => pieces.push(BytesOrFileSliceToSend::File {
+            Self::Tail(slice) => pieces.extend(slice.into_pieces().map(Piece::Bytes)),
+            Self::File(slice) => pieces.push(Piece::File {
                 file: slice.file,
                 position: slice.position,
                 len: slice.len,
             }),
-            Self::Buffer(bytes) => pieces.push(BytesOrFileSliceToSend::Bytes(bytes)),
+            Self::Buffer(bytes) => pieces.push(Piece::Bytes(bytes)),
         }
     }
 }

@@ -10,7 +10,7 @@ use protocol::ids::Offset;
 
 use crate::partition::kafka_error;
 use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::messaging::{Responder, ShardRequest};
 
 /// One partition of a ListOffsets request of version 0.
 pub struct ListOffsetsV0PartitionQuery {
@@ -29,7 +29,7 @@ pub struct ListOffsetsV0ShardRequest {
 impl ShardRequest for ListOffsetsV0ShardRequest {
     type Response = Vec<Result<Vec<Offset>, ErrorCode>>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let mut results = Vec::with_capacity(self.partitions.len());

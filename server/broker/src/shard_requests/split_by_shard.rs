@@ -57,16 +57,6 @@ impl<P, A> PartitionsByShard<P, A> {
         }
     }
 
-    /// The shards with partitions.
-    pub fn shards(&self) -> impl Iterator<Item = ShardId> {
-        self.by_shard.iter().map(|(shard, _)| *shard)
-    }
-
-    /// The number of shards with partitions.
-    pub fn shard_count(&self) -> usize {
-        self.by_shard.len()
-    }
-
     /// Sends each shard its request, and returns the results in the order of the partitions.
     pub async fn gather<Q>(self, shard: &Rc<Shard>, request: impl FnMut(Vec<P>) -> Q) -> Vec<A>
     where
@@ -103,10 +93,7 @@ pub struct PendingShardResponses<A> {
 
 impl<A> PendingShardResponses<A> {
     /// Returns the results in the order of the partitions.
-    pub async fn results(mut self) -> Vec<A> {
-        if let Some(only) = self.take_only_response() {
-            return only.await;
-        }
+    pub async fn results(self) -> Vec<A> {
         let mut results = Vec::with_capacity(self.pending.len());
         for (shard, pending) in self.pending {
             results.push((shard, pending.await.into_iter()));
@@ -122,13 +109,6 @@ impl<A> PendingShardResponses<A> {
             }
         });
         in_order.collect()
-    }
-
-    /// The response of the shard that owns all partitions, if there is one. Its results are in order already.
-    fn take_only_response(&mut self) -> Option<PendingShardResponse<Vec<A>>> {
-        let is_pending = |source: &Source<A>| matches!(source, Source::Shard(_));
-        let is_only = self.pending.len() == 1 && self.sources.iter().all(is_pending);
-        self.pending.pop_if(|_| is_only).map(|(_, only)| only)
     }
 }
 

@@ -18,7 +18,7 @@ use node::state::listener_security::ListenerSecurity;
 use security::tls::{KeyAndTrustStoreDigests, TlsSettings};
 
 use crate::shard::Shard;
-use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::messaging::{Responder, ShardRequest};
 use crate::shard::services::OptionalService;
 use crate::shard::task_lock::ShardLocalAsyncMutex;
 
@@ -49,7 +49,7 @@ pub struct ReloadTlsKeystoresShardRequest(pub Vec<String>);
 impl ShardRequest for ReloadTlsKeystoresShardRequest {
     type Response = ();
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<()>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let reloader = shard.metadata_service::<TlsKeystoreReloader>();

@@ -17,7 +17,7 @@ use std::io;
 use bytes::Bytes;
 use ring::buffer::{PooledBuffer, pool};
 use ring::file::File;
-use ring::net::{BytesOrFileSliceToSend, TcpStream};
+use ring::net::{Piece, TcpStream};
 use security::tls::{PLAINTEXT_BYTES_MAX, TlsFailure, TlsRecordLayer, complete_record_bytes};
 
 use super::TransportError;
@@ -105,7 +105,7 @@ impl TlsConnectionState {
     pub async fn send_pieces(
         &self,
         socket: &TcpStream,
-        pieces: Vec<BytesOrFileSliceToSend>,
+        pieces: Vec<Piece>,
     ) -> Result<(), TransportError> {
         let mut unsent = UnsentTlsPlaintextChunks::new(pieces);
         let mut batches = 0;
@@ -208,15 +208,15 @@ fn batch_bytes() -> usize {
 /// The pieces that remain to be sent.
 struct UnsentTlsPlaintextChunks {
     /// The next one is last.
-    reversed: Vec<BytesOrFileSliceToSend>,
+    reversed: Vec<Piece>,
     bytes: usize,
 }
 
 impl UnsentTlsPlaintextChunks {
-    fn new(mut pieces: Vec<BytesOrFileSliceToSend>) -> UnsentTlsPlaintextChunks {
-        let bytes_of = |piece: &BytesOrFileSliceToSend| match piece {
-            BytesOrFileSliceToSend::Bytes(bytes) => bytes.len(),
-            BytesOrFileSliceToSend::File { len, .. } => *len as usize,
+    fn new(mut pieces: Vec<Piece>) -> UnsentTlsPlaintextChunks {
+        let bytes_of = |piece: &Piece| match piece {
+            Piece::Bytes(bytes) => bytes.len(),
+            Piece::File { len, .. } => *len as usize,
         };
         pieces.retain(|piece| bytes_of(piece) > 0);
         pieces.reverse();
@@ -234,10 +234,10 @@ impl UnsentTlsPlaintextChunks {
         while gathered.len() < wanted {
             let missing = wanted - gathered.len();
             match self.reversed.pop().expect("the bytes were counted") {
-                BytesOrFileSliceToSend::Bytes(mut bytes) => {
+                Piece::Bytes(mut bytes) => {
                     let taken = bytes.split_to(missing.min(bytes.len()));
                     if !bytes.is_empty() {
-                        self.reversed.push(BytesOrFileSliceToSend::Bytes(bytes));
+                        self.reversed.push(Piece::Bytes(bytes));
                     }
                     if taken.len() == wanted {
                         return Ok(taken);
@@ -245,7 +245,7 @@ impl UnsentTlsPlaintextChunks {
                     gathered.reserve(missing);
                     gathered.extend_from_slice(&taken);
                 }
-                BytesOrFileSliceToSend::File {
+                Piece::File {
                     file,
                     position,
                     len,
@@ -254,7 +254,7 @@ impl UnsentTlsPlaintextChunks {
                     gathered.reserve(missing);
                     gathered = read_slice(&file, position, taken, gathered).await?;
                     if taken < len as usize {
-                        self.reversed.push(BytesOrFileSliceToSend::File {
+                        self.reversed.push(Piece::File {
                             file,
                             position: position + taken as u64,
                             len: len - taken as u32,

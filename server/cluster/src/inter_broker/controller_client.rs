@@ -12,8 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::outbound::connection::{
-    BrokerConnectionError, BrokerConnectionWithApiVersions, CONNECT_TIMEOUT,
-    UndecodedInterBrokerResponse,
+    BrokerConnectionError, BrokerConnectionWithApiVersions, CONNECT_TIMEOUT, ResponseFrame,
 };
 use broker::outbound::endpoint::endpoint_of;
 use broker::shard::Shard;
@@ -23,7 +22,7 @@ use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::wire::{EncodeError, WireEncoder};
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 
 use crate::inter_broker::kraft_controller_connection::KraftControllerConnection;
 
@@ -93,7 +92,7 @@ impl ControllerClient {
         api: ApiKey,
         version_max: i16,
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<UndecodedInterBrokerResponse, ControllerRequestError> {
+    ) -> Result<ResponseFrame, ControllerRequestError> {
         let timeout = shard.config.replication.controller_socket_timeout;
         let (id, peer) = match self {
             ControllerClient::ZooKeeper { id, peer } => (*id, peer),
@@ -106,8 +105,8 @@ impl ControllerClient {
         let version = version.ok_or(ControllerRequestError::Unsupported(api))?;
         let pending = peer.connection.send_request(api, version, encode)?;
         match first_of(pending.response(timeout), zk_controller_replaced(shard, id)).await {
-            FirstFinishedFutureOutput::A(received) => Ok(received?),
-            FirstFinishedFutureOutput::B(()) => Err(ControllerRequestError::Replaced),
+            First::A(received) => Ok(received?),
+            First::B(()) => Err(ControllerRequestError::Replaced),
         }
     }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use broker::outbound::backoff::RetryBackoff;
 use broker::outbound::connection::{
-    BrokerConnectionError, CONNECT_TIMEOUT, UndecodedInterBrokerResponse, error_of,
+    BrokerConnectionError, CONNECT_TIMEOUT, ResponseFrame, error_of,
 };
 use broker::shard::Shard;
 use broker::shard::services::PerShardService;
@@ -122,10 +122,7 @@ trait RepeatableControllerRequest {
     fn encode(&self, encoder: &mut WireEncoder, version: i16) -> Result<(), EncodeError>;
 
     /// Returns `Rejected(NotController)` if the response is not from the active controller.
-    fn decode(
-        &self,
-        response: &UndecodedInterBrokerResponse,
-    ) -> Result<Self::Response, ControllerRequestError>;
+    fn decode(&self, response: &ResponseFrame) -> Result<Self::Response, ControllerRequestError>;
 }
 
 /// Sends a request to the active controller and returns its response. Callers log errors.

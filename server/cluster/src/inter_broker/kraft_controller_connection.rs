@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use broker::outbound::connection::{
-    BrokerConnectionError, BrokerConnectionWithApiVersions, UndecodedInterBrokerResponse,
+    BrokerConnectionError, BrokerConnectionWithApiVersions, ResponseFrame,
 };
 use node::state::kraft_status::{KraftActiveController, KraftBrokerStatus};
 use protocol::api::ApiKey;
 use protocol::wire::{EncodeError, WireEncoder};
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 
 use crate::inter_broker::controller_client::ControllerRequestError;
 
@@ -43,7 +43,7 @@ impl KraftControllerConnection {
         version_max: i16,
         timeout: Duration,
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<UndecodedInterBrokerResponse, ControllerRequestError> {
+    ) -> Result<ResponseFrame, ControllerRequestError> {
         let version = self.peer.newest_version(api, version_max);
         let version = version.ok_or(ControllerRequestError::Unsupported(api))?;
         let pending = self.peer.connection.send_request(api, version, encode)?;
@@ -70,8 +70,8 @@ async fn unless_replaced<T>(
 ) -> Result<T, ControllerRequestError> {
     let replaced = status.wait_until(|status| is_replaced(status, controller).then_some(()));
     match first_of(step, replaced).await {
-        FirstFinishedFutureOutput::A(result) => Ok(result?),
-        FirstFinishedFutureOutput::B(()) => Err(ControllerRequestError::Replaced),
+        First::A(result) => Ok(result?),
+        First::B(()) => Err(ControllerRequestError::Replaced),
     }
 }
 

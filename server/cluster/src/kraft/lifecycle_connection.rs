@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use broker::outbound::backoff::RetryBackoff;
-use broker::outbound::connection::UndecodedInterBrokerResponse;
+use broker::outbound::connection::ResponseFrame;
 use config::KraftBrokerSettings;
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::ApiKey;
@@ -33,7 +33,7 @@ impl<'a> KraftLifecycleConnection<'a> {
         &mut self,
         api: ApiKey,
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<UndecodedInterBrokerResponse, ControllerRequestError> {
+    ) -> Result<ResponseFrame, ControllerRequestError> {
         // Leaves time for a second attempt before the session expires.
         let (status, timeout) = (self.status, self.settings.session_timeout / 2);
         let open = match self.open.take().filter(|it| it.is_current(status)) {

@@ -37,7 +37,7 @@ use ring::{DiskCallKind, MountedFileSystem};
 
 use self::errors::{KraftMetadataLogCopyError, KraftObserverError, remedy_for_other_history};
 pub use self::last_served::ServedBrokerRegistration;
-use broker::outbound::connection::UndecodedInterBrokerResponse;
+use broker::outbound::connection::ResponseFrame;
 use config::MetadataLogSettings;
 use config::kraft::{KraftBrokerSettings, KraftControllerAddress};
 use logging::rate_limit::LineLimit;
@@ -235,7 +235,7 @@ impl KraftMetadataObserverTask {
     async fn on_response(
         &mut self,
         request: &RaftObserverRequest,
-        response: &UndecodedInterBrokerResponse,
+        response: &ResponseFrame,
     ) -> Result<(), KraftObserverError> {
         let endpoint = &request.destination;
         let undecodable = match request.body {

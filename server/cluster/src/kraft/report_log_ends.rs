@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard_requests::offset_lookup::epoch_of_last_record;
 use controller::image::{MetadataImage, PartitionImage};
 use controller::replica_directories::are_recorded;
@@ -80,7 +80,7 @@ struct LogEndsShardRequest(Arc<[TopicIdPartition]>);
 impl ShardRequest for LogEndsShardRequest {
     type Response = Vec<ChiplogLogEnd>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let end_of = |key: &TopicIdPartition| {
             if shard.owns(key) && shard.node.offline.contains(key) {
                 return Some(ChiplogLogEnd {

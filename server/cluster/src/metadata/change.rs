@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::services::OptionalService;
 use broker::shard::task_lock::ShardLocalAsyncMutex;
 use broker::shard::task_queue::SerialTaskQueue;
@@ -107,7 +107,7 @@ impl MetadataChangeShardRequest<CreateTopicsResults> {
 impl<T: Send + 'static> ShardRequest for MetadataChangeShardRequest<T> {
     type Response = Result<T, ApiError>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let node = &shard.node;
         if !node.metadata_mode.decides_changes() || (self.is_of_controller && !node.is_controller())
         {

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::partition_lifecycle::MissingLogReason;
 use broker::shard::{Shard, tiered_replicas};
 use config::ServerConfig;
@@ -33,7 +33,7 @@ pub struct DeleteReplacedTopicsShardRequest(pub Arc<[Arc<TopicImage>]>);
 impl ShardRequest for DeleteReplacedTopicsShardRequest {
     type Response = ();
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<()>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;
@@ -56,7 +56,7 @@ pub struct PrepareMetadataImageShardRequest {
 impl ShardRequest for PrepareMetadataImageShardRequest {
     type Response = Vec<AssignedDirectory>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<AssignedDirectory>>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<AssignedDirectory>>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;
@@ -95,7 +95,7 @@ pub struct InstallMetadataImageShardRequest {
 impl ShardRequest for InstallMetadataImageShardRequest {
     type Response = ();
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<()>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;

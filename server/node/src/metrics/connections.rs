@@ -33,28 +33,28 @@ pub struct ClientSoftware {
 }
 
 /// Counts a connection as open on this shard, and as closed when it is dropped.
-pub struct OpenConnectionCountGuard {
+pub struct ConnectionCount {
     software: Rc<ClientSoftwareCounters>,
     /// `None` once the connection continues on another shard.
     listener: Option<Rc<ListenerCounters>>,
 }
 
-impl OpenConnectionCountGuard {
+impl ConnectionCount {
     /// Counts a new connection of the listener with this number.
-    pub fn accepted(listener: usize) -> OpenConnectionCountGuard {
+    pub fn accepted(listener: usize) -> ConnectionCount {
         ListenerCounters::of(listener).created.add(1);
-        OpenConnectionCountGuard::new(listener, UNKNOWN_SOFTWARE, UNKNOWN_SOFTWARE)
+        ConnectionCount::new(listener, UNKNOWN_SOFTWARE, UNKNOWN_SOFTWARE)
     }
 
     /// Counts a connection that comes from another shard.
-    pub fn arrived(listener: usize, software: &ClientSoftware) -> OpenConnectionCountGuard {
-        OpenConnectionCountGuard::new(listener, &software.name, &software.version)
+    pub fn arrived(listener: usize, software: &ClientSoftware) -> ConnectionCount {
+        ConnectionCount::new(listener, &software.name, &software.version)
     }
 
-    fn new(listener: usize, name: &str, version: &str) -> OpenConnectionCountGuard {
+    fn new(listener: usize, name: &str, version: &str) -> ConnectionCount {
         let software = ClientSoftwareCounters::of(listener, name, version);
         software.connections.add(1);
-        OpenConnectionCountGuard {
+        ConnectionCount {
             software,
             listener: Some(ListenerCounters::of(listener)),
         }
@@ -85,7 +85,7 @@ impl OpenConnectionCountGuard {
     }
 }
 
-impl Drop for OpenConnectionCountGuard {
+impl Drop for ConnectionCount {
     fn drop(&mut self) {
         self.software.connections.subtract(1);
         if let Some(listener) = &self.listener {
@@ -305,8 +305,8 @@ impl ShardConnectionCounters {
 mod tests {
     use super::*;
 
-    fn open(name: &str) -> OpenConnectionCountGuard {
-        let mut connection = OpenConnectionCountGuard::accepted(0);
+    fn open(name: &str) -> ConnectionCount {
+        let mut connection = ConnectionCount::accepted(0);
         connection.set_software(name, "1");
         connection
     }
@@ -337,7 +337,7 @@ mod tests {
 
     #[test]
     fn a_connection_that_moves_is_created_and_closed_once() {
-        let moved = OpenConnectionCountGuard::arrived(0, &open("follower").leave());
+        let moved = ConnectionCount::arrived(0, &open("follower").leave());
         assert_eq!(connections_by_name(), [("follower".to_owned(), 1)]);
         let listener = ListenerCounters::of(0);
         assert_eq!(

@@ -79,12 +79,12 @@ impl RequestTypeMetricLabel {
 
 /// What only the handler knows about a request.
 #[derive(Clone, Default)]
-pub struct HandlerMetricLabelAndRemoteTime {
+pub struct HandlerNotes {
     kind: Cell<Option<RequestTypeMetricLabel>>,
     remote_time: Cell<Duration>,
 }
 
-impl HandlerMetricLabelAndRemoteTime {
+impl HandlerNotes {
     /// Counts the request under another name than that of its API.
     pub fn count_as(&self, kind: RequestTypeMetricLabel) {
         self.kind.set(Some(kind));
@@ -170,7 +170,7 @@ impl RunningRequestTimes {
     }
 
     /// The handler has its outcome now.
-    pub fn complete(self, notes: &HandlerMetricLabelAndRemoteTime) -> CompletedRequestTimes {
+    pub fn complete(self, notes: &HandlerNotes) -> CompletedRequestTimes {
         let completed_at = match self.api {
             ApiKey::Produce => ring::timer::latest(),
             _ => ring::timer::read_clock(),
@@ -390,7 +390,7 @@ mod tests {
         let at = |ms| received_at + Duration::from_millis(ms);
         let mut times = QueuedRequestTimes::new(received_at)
             .start(ApiKey::Produce, 9)
-            .complete(&HandlerMetricLabelAndRemoteTime::default());
+            .complete(&HandlerNotes::default());
         (times.started_at, times.completed_at) = (at(1), at(7));
         times.remote_time = Duration::from_millis(4);
         times.sending_since = Some(at(15));
@@ -407,7 +407,7 @@ mod tests {
     fn an_unknown_version_counts_as_version_0() {
         for version in [-1, 3, i16::MAX] {
             let times = QueuedRequestTimes::new(Instant::now()).start(ApiKey::ApiVersions, version);
-            drop(times.complete(&HandlerMetricLabelAndRemoteTime::default()));
+            drop(times.complete(&HandlerNotes::default()));
         }
         let counted = with_counters(|counters| counters.requests.snapshot());
         assert_eq!(counted[0].1.by_version[..4], [2, 0, 0, 1]);

@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Poll, Waker};
 
 use protocol::error::ErrorCode;
 
@@ -36,13 +37,6 @@ pub struct View {
     pub shard: usize,
     /// Of the metadata on that shard.
     pub version: u64,
-}
-
-/// A fetch that waits: the shard of its connection, and its number there.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Waiter {
-    pub shard: usize,
-    pub number: u64,
 }
 
 /// What a fetch has to visit.
@@ -93,7 +87,7 @@ struct Partitions {
 
 #[derive(Default)]
 struct Waiting {
-    fetches: Vec<Waiter>,
+    fetches: Vec<Waker>,
     /// The calls of [`Session::wake`].
     wakes: u64,
 }
@@ -244,23 +238,30 @@ impl Session {
         }
     }
 
-    /// Adds a fetch that waits, unless the session was woken after it had got `wakes` from [`Session::marked`].
-    pub fn wait(&self, fetch: Waiter, wakes: u64) -> bool {
+    /// Ready once the session was woken after a fetch had got `wakes` from [`Session::marked`].
+    pub fn poll_woken(&self, fetch: &Waker, wakes: u64) -> Poll<()> {
         let mut waiting = locked(&self.waiting);
-        let may_wait = waiting.wakes == wakes;
-        waiting.fetches.extend(may_wait.then_some(fetch));
-        may_wait
+        if waiting.wakes != wakes {
+            return Poll::Ready(());
+        }
+        if !waiting.fetches.iter().any(|it| it.will_wake(fetch)) {
+            waiting.fetches.push(fetch.clone());
+        }
+        Poll::Pending
     }
 
-    pub fn end_wait(&self, fetch: Waiter) {
-        locked(&self.waiting).fetches.retain(|it| *it != fetch);
+    pub fn end_wait(&self, fetch: &Waker) {
+        (locked(&self.waiting).fetches).retain(|it| !it.will_wake(fetch));
     }
 
-    /// Returns the fetches that the caller must wake. One that is still visiting partitions will not begin to wait.
-    pub fn wake(&self) -> Vec<Waiter> {
+    /// Lets its fetches visit the marked partitions again, and returns whether one has waited. One that is still
+    /// visiting partitions will not begin to wait.
+    pub fn wake(&self) -> bool {
         let mut waiting = locked(&self.waiting);
         waiting.wakes += 1;
-        std::mem::take(&mut waiting.fetches)
+        let has_waited = !waiting.fetches.is_empty();
+        waiting.fetches.drain(..).for_each(Waker::wake);
+        has_waited
     }
 
     fn clear(&self) {
@@ -335,16 +336,10 @@ mod tests {
 
     #[test]
     fn a_wake_up_during_a_visit_prevents_the_wait() {
-        let (session, fetch) = (
-            idle(),
-            Waiter {
-                shard: 0,
-                number: 7,
-            },
-        );
+        let (session, fetch) = (idle(), Waker::noop());
         let wakes = session.marked().wakes;
-        assert!(session.wake().is_empty() && !session.wait(fetch, wakes));
-        assert!(session.wait(fetch, session.marked().wakes));
-        assert!(session.wake() == [fetch] && session.wake().is_empty());
+        assert!(!session.wake() && session.poll_woken(fetch, wakes).is_ready());
+        assert!(session.poll_woken(fetch, wakes + 1).is_pending());
+        assert!(session.wake() && !session.wake());
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::request_fields::partition_key;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::{Shard, ShardId};
 use controller::cordons;
 use node::TopicIdPartition;
@@ -44,7 +44,7 @@ struct DescribeLogDirsReplicaEntry {
 impl ShardRequest for ReplicaSizesShardRequest {
     type Response = Vec<DescribeLogDirsReplicaEntry>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<DescribeLogDirsReplicaEntry>>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<DescribeLogDirsReplicaEntry>>) {
         let requested = self.requested.as_ref();
         let is_requested = |key: &TopicIdPartition| requested.is_none_or(|keys| keys.contains(key));
         let mut sizes = Vec::new();

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use broker::request::{ApiRequest, RequestOutcome};
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::{METADATA_SHARD, Shard};
 use cluster::metadata::change::MetadataChangeQueue;
 use controller::image::RegisteredBroker;
@@ -27,7 +27,7 @@ struct MetadataLogEndShardRequest;
 impl ShardRequest for MetadataLogEndShardRequest {
     type Response = Option<(LeaderEpoch, Offset)>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let changes = MetadataChangeQueue::of(shard);
         done.put(changes.and_then(|changes| changes.quorum_end()));
     }

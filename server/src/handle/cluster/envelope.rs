@@ -7,20 +7,20 @@ use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
-use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome, SIZE_PREFIX_BYTES};
+use broker::request::{ApiRequest, CloseReason, RequestOutcome, SIZE_PREFIX_BYTES};
 use broker::shard::Shard;
 use bytes::Bytes;
 use cluster::inter_broker::forwarding::envelope::deserialize_principal;
 use cluster::kraft::voter::KraftVoterHandle;
 use logging::rate_limit::LineLimit;
-use node::metrics::requests::HandlerMetricLabelAndRemoteTime;
+use node::metrics::requests::HandlerNotes;
 use node::quota::connection_throttle::{ConnectionThrottle, RequestAttributesForQuotas};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{WireDecoder, WireEncoder};
-use ring::net::BytesOrFileSliceToSend;
+use ring::net::Piece;
 
 use crate::handle::{apis, enabled_apis, error_responses, forward};
 
@@ -37,7 +37,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             .any(|it| it.eq_ignore_ascii_case(&listener))
     {
         let reason = "Envelope is only accepted on the inter-broker and control plane listeners";
-        return Err(ConnectionCloseReason(reason.to_owned()));
+        return Err(CloseReason(reason.to_owned()));
     }
     let envelope = request.body(EnvelopeRequest::decode)?;
     match serve(&shard, &request, &envelope).await {
@@ -77,7 +77,7 @@ async fn serve(
     // At this error the other broker closes its client's connection, as this one would.
     let response = (row.handler)(shard.clone(), request).await;
     let response = response.map_err(|_| ErrorCode::UnsupportedVersion)?;
-    let [BytesOrFileSliceToSend::Bytes(frame)] = &response.pieces[..] else {
+    let [Piece::Bytes(frame)] = &response.pieces[..] else {
         return Err(ErrorCode::UnknownServerError);
     };
     let frame = frame.slice(SIZE_PREFIX_BYTES..);
@@ -129,7 +129,7 @@ fn inner_request(
         principal,
         listener: outer.listener,
         quotas,
-        metrics: HandlerMetricLabelAndRemoteTime::default(),
+        metrics: HandlerNotes::default(),
         // The memory was estimated for the whole Envelope. A second permit could wait for the first.
         permit: Cell::new(outer.permit.take()),
         next: Cell::new(None),

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use broker::request::{ApiRequest, CloseReason, RequestOutcome};
 use broker::shard::Shard;
 use cluster::kraft::voter::KraftVoterHandle;
 use node::clock;
@@ -143,8 +143,8 @@ pub async fn describe_cluster(
     request.respond(&response, DescribeClusterResponse::encode)
 }
 
-pub(super) fn stopped() -> ConnectionCloseReason {
-    ConnectionCloseReason("the controller is shutting down".to_owned())
+pub(super) fn stopped() -> CloseReason {
+    CloseReason("the controller is shutting down".to_owned())
 }
 
 fn partition(

@@ -8,7 +8,7 @@ use broker::authorizer::{AclOperation, RequestAuthorizer};
 use broker::partition_walker::{PartitionWalker, Step};
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::request_fields::{authorized_topic, partition_key};
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::{METADATA_SHARD, Shard};
 use broker::shard_requests::delete_records::{DeleteRecordsShardRequest, DeleteRecordsTarget};
 use node::TopicIdPartition;
@@ -74,7 +74,7 @@ struct DurableDeleteRecordsShardRequest(DeleteRecordsShardRequest);
 impl ShardRequest for DurableDeleteRecordsShardRequest {
     type Response = Vec<Result<Offset, ErrorCode>>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let keys: Vec<_> = self.0.partitions.iter().map(|part| part.key).collect();
         let (deleted, shard) = (shard.send_request(shard.id, self.0), shard.clone());
         ring::spawn(async move {

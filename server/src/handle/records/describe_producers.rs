@@ -9,7 +9,7 @@ use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::request_fields::{authorized_topic, partition_key};
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard_requests::split_by_shard::PartitionsByShard;
 use controller::{ApiError, ErrorMessageBudget, MetadataImage};
 use engine::ActiveProducer;
@@ -123,7 +123,7 @@ fn plan(
 impl ShardRequest for DescribeProducersShardRequest {
     type Response = Vec<ActiveProducersResult>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ActiveProducersResult>>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<ActiveProducersResult>>) {
         let of = |key| {
             let partition = shard.partition(&key).ok_or(ErrorCode::NotLeaderOrFollower);
             let active = partition.and_then(|partition| {

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use broker::partition_walker::yield_between_steps;
-use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use broker::request::{ApiRequest, CloseReason, RequestOutcome};
 use broker::shard::Shard;
 use controller::acls::{
     AclBinding, AclCreateOrDelete, AclCreateOrDeleteBatch, AclFilter, KraftOrZkAuthorizerKind,
@@ -227,9 +227,7 @@ fn authorizer_kind(shard: &Shard) -> Option<KraftOrZkAuthorizerKind> {
 }
 
 /// The outer error closes the connection, and the inner one is that of the filter.
-fn filter(
-    given: &DeleteAclsFilter<'_>,
-) -> Result<Result<AclFilter, ApiError>, ConnectionCloseReason> {
+fn filter(given: &DeleteAclsFilter<'_>) -> Result<Result<AclFilter, ApiError>, CloseReason> {
     reject_unknown([
         given.resource_type_filter,
         given.pattern_type_filter,
@@ -240,9 +238,9 @@ fn filter(
 }
 
 /// Kafka does not parse a request that has its own code for an unknown element.
-fn reject_unknown(codes: [i8; 4]) -> Result<(), ConnectionCloseReason> {
+fn reject_unknown(codes: [i8; 4]) -> Result<(), CloseReason> {
     match codes.contains(&0) {
-        true => Err(ConnectionCloseReason(
+        true => Err(CloseReason(
             "an ACL or a filter has an element with the code 0 (UNKNOWN)".to_owned(),
         )),
         false => Ok(()),

@@ -6,22 +6,24 @@
 mod response;
 
 use std::collections::HashMap;
+use std::future::{pending, poll_fn};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 use broker::authorizer::RequestAuthorizer;
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::shard::{Shard, ShardId};
 use broker::shard_requests::fetch_records::FirstBatch;
-use broker::shard_requests::fetch_wakeups::{FetchWakeup, FetchWakeups};
 use coordinator::share::state::Refusal;
 use coordinator::share::window::{Demand, Mode, parse_acks};
 use node::TopicIdPartition;
 use node::metrics::requests::DelayedFetchTime;
-use node::state::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Marked, Session, View, Waiter};
+use node::state::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Marked, Session, View};
 use protocol::error::ErrorCode;
 use protocol::messages::share_fetch::{ShareFetchRequest, ShareFetchResponse};
+use ring::event::first_of;
 
 use super::{Call, Named, ack_types, invalid};
 use crate::share::acquire::{Acquire, Budget};
@@ -66,10 +68,7 @@ pub async fn handle(
     if refusal.code == ErrorCode::ShareSessionLimitReached {
         refusal.message = Some("The broker has group.share.max.share.sessions sessions, or they have too many partitions.".into());
         // Clients try again at once.
-        let wakeups = shard.service::<FetchWakeups>();
-        if wakeups.may_wait() {
-            sleep(&request, &wakeups.register(), deadline).await;
-        }
+        sleep(&call, pending(), deadline).await;
     }
     refuse(&call, &body.group_id.unwrap_or_default(), refusal)
 }
@@ -217,14 +216,14 @@ impl Fetch<'_> {
     /// Visits the marked ones of the session's `partitions`, and waits while none has anything.
     async fn run(&mut self, partitions: usize) {
         let (shard, request) = (self.call.shard, self.call.request);
-        let (wakeups, mut marked) = (shard.service::<FetchWakeups>(), self.marked());
+        let mut marked = self.marked();
         // The errors so far do not end the wait for other partitions, since the client may keep them in its session.
         let refused = self.refused;
         // A member that has opened its session again no longer reads this response.
         while !self.session.is_closed() && self.session.generation() == self.generation {
             let now = ring::timer::now();
             let may_wait = now < self.deadline
-                && wakeups.may_wait()
+                && !shard.is_stopping()
                 && !self.budget.is_spent()
                 && refused < partitions
                 && refused == self.refused;
@@ -232,13 +231,12 @@ impl Fetch<'_> {
             let min_bytes = if may_wait { self.min_bytes } else { 0 };
             let has_results =
                 throttled_until.is_none() && self.acquire(&marked.partitions, min_bytes).await;
-            if has_results || !may_wait || !wakeups.may_wait() {
+            if has_results || !may_wait || shard.is_stopping() {
                 return;
             }
-            let wakeup = wakeups.register();
             match throttled_until {
-                Some(until) => sleep(request, &wakeup, until.min(self.deadline)).await,
-                None => self.wait(&wakeup, marked.wakes).await,
+                Some(until) => sleep(self.call, pending(), until.min(self.deadline)).await,
+                None => self.wait(marked.wakes).await,
             }
             marked = self.marked();
         }
@@ -284,20 +282,16 @@ impl Fetch<'_> {
     }
 
     /// Waits until the deadline, or until the session is woken after the first `wakes` times.
-    async fn wait(&self, wakeup: &FetchWakeup<'_>, wakes: u64) {
-        let waiter = Waiter {
-            shard: self.call.shard.id.0,
-            number: wakeup.number,
-        };
-        if self.session.wait(waiter, wakes) {
-            let _end = EndWait(&self.session, waiter);
-            sleep(self.call.request, wakeup, self.deadline).await;
-        }
+    async fn wait(&self, wakes: u64) {
+        let fetch = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
+        let _end = EndWait(&self.session, &fetch);
+        let woken = poll_fn(|_| self.session.poll_woken(&fetch, wakes));
+        sleep(self.call, woken, self.deadline).await;
     }
 }
 
 /// Removes a fetch from its session, also if it is dropped with its connection.
-struct EndWait<'a>(&'a Session, Waiter);
+struct EndWait<'a>(&'a Session, &'a Waker);
 
 impl Drop for EndWait<'_> {
     fn drop(&mut self) {
@@ -305,10 +299,11 @@ impl Drop for EndWait<'_> {
     }
 }
 
-async fn sleep(request: &ApiRequest, wakeup: &FetchWakeup<'_>, until: Instant) {
+async fn sleep(call: &Call<'_>, woken: impl Future<Output = ()>, until: Instant) {
     let time = DelayedFetchTime::begin();
-    ring::event::first_of(wakeup.woken.wait(), ring::timer::sleep_until(until)).await;
-    request.metrics.on_fetch_waited(time.end());
+    let ended = first_of(call.shard.until_stopping(), ring::timer::sleep_until(until));
+    first_of(woken, ended).await;
+    call.request.metrics.on_fetch_waited(time.end());
 }
 
 /// The shards in the order of their first partitions.

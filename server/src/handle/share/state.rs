@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use broker::request::{ApiRequest, CloseReason, RequestOutcome};
 use broker::shard::Shard;
 use coordinator::group::share::PARTITIONS_MAX;
 use coordinator::share::state::{Refusal, merge_repeats};
@@ -32,7 +32,7 @@ pub async fn handle(
     let requests = request.body(codec.decode_request)?;
     if requests.len() > PARTITIONS_MAX {
         let reason = format!("{:?} has more than {PARTITIONS_MAX} partitions", codec.api);
-        return Err(ConnectionCloseReason(reason));
+        return Err(CloseReason(reason));
     }
     let requests = merge_repeats(requests);
     let (mut outcomes, mut ranges) = (Vec::with_capacity(requests.len()), 0);

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use broker::authorizer::RequestAuthorizer;
 use broker::partition_walker::yield_between_steps;
-use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use broker::request::{ApiRequest, CloseReason, RequestOutcome};
 use broker::shard::{METADATA_SHARD, Shard};
 use cluster::metadata::change::MetadataChangeShardRequest;
 use controller::ApiError;
@@ -55,7 +55,7 @@ pub async fn handle(
         for (n, topic) in body.topics.iter().enumerate() {
             if has_old_rules && topic.name.is_some() && !topic.topic_id.is_zero() {
                 let reason = "Topic name and topic ID can not both be specified.";
-                return Err(ConnectionCloseReason(reason.to_owned()));
+                return Err(CloseReason(reason.to_owned()));
             }
             yield_between_steps(n).await;
         }

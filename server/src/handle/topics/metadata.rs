@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use broker::partition_walker::yield_between_steps;
-use broker::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use broker::request::{ApiRequest, CloseReason, RequestOutcome};
 use broker::shard::{METADATA_SHARD, Shard};
 use cluster::inter_broker::forwarding::auto_topic_creation;
 use cluster::metadata::change::MetadataChangeShardRequest;
@@ -64,7 +64,7 @@ pub async fn handle(
 ) -> RequestOutcome {
     let body = request.body(MetadataRequest::decode)?;
     let version = request.version();
-    let requested = requested(&body, version).map_err(ConnectionCloseReason)?;
+    let requested = requested(&body, version).map_err(CloseReason)?;
     await_first_controller(&shard).await;
     let create = body.allow_auto_topic_creation && shard.config.auto_create_topics_enable;
     let (mut rejected, mut creation) = (HashMap::new(), RequestAuthorizer::UNRESTRICTED);

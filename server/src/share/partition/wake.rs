@@ -22,10 +22,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker::partition::fetch_watcher::FetchWatcher;
-use broker::shard::{Shard, ShardId};
-use broker::shard_requests::fetch_wakeups::FetchWakeups;
 use node::TopicIdPartition;
-use node::state::share_sessions::{Session, Waiter};
+use node::state::share_sessions::Session;
 use protocol::ids::Offset;
 use ring::event::{LocalNotify, first_of};
 
@@ -152,7 +150,7 @@ impl SharePartition {
 
     /// Marks the partition in a session. Returns whether a fetch has waited for it.
     fn wake(&self, session: &Session) -> bool {
-        session.mark(self.partition.key) && wake_session(&self.shard, session)
+        session.mark(self.partition.key) && session.wake()
     }
 
     fn watch_log(&self) {
@@ -188,17 +186,6 @@ impl SharePartition {
         self.waiting.full.set(Some((start, now)));
         Some(now + STALLED_AFTER)
     }
-}
-
-/// Lets the fetches of a session visit its marked partitions again. Returns whether one has waited.
-pub fn wake_session(shard: &Rc<Shard>, session: &Session) -> bool {
-    let fetches = session.wake();
-    for &Waiter { shard: id, number } in &fetches {
-        shard.post_to(ShardId(id), move |there| {
-            there.service::<FetchWakeups>().wake(number)
-        });
-    }
-    !fetches.is_empty()
 }
 
 fn move_to_end(list: &Sessions, session: &Arc<Session>) {

@@ -75,7 +75,7 @@ impl Client {
         body(&mut encoder);
         let size = encoder.len() as i32 - 4;
         encoder.patch_i32(0, size);
-        let request = vec![BytesOrFileSliceToSend::Bytes(encoder.finish().bytes.into())];
+        let request = vec![Piece::Bytes(encoder.finish().bytes.into())];
         let (mut frames, mut tasks) = (Vec::with_capacity(1), 0);
         let exchange = async {
             let before = ring::tasks_spawned();
@@ -157,7 +157,6 @@ fn a_further_partition_of_a_produce_request_costs_no_allocation_and_no_task() {
         usual(|round| client.produce(partitions, round))
     };
     let (few, many) = (cost_of(FEW), cost_of(MANY));
-    println!("{few:?} {many:?}");
     assert!(many <= few && many.tasks == 0, "{few:?}, but {many:?}");
 }
 
@@ -195,6 +194,5 @@ fn an_unchanged_partition_of_a_fetch_session_costs_no_allocation_and_no_task() {
         })
     };
     let (few, many) = (cost_of(FEW), cost_of(MANY));
-    println!("{few:?} {many:?}");
     assert!(many <= few && many.tasks == 0, "{few:?}, but {many:?}");
 }

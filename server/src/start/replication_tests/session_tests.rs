@@ -8,6 +8,8 @@ use protocol::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
 };
 use protocol::wire::Records;
+use ring::event::First::{A, B};
+use ring::event::first_of;
 
 use super::*;
 
@@ -21,6 +23,7 @@ pub(super) struct Session {
     pub(super) version: i16,
     topic_id: Uuid,
     max_bytes: i32,
+    max_wait: Duration,
     /// For the next fetch.
     forgotten: Vec<i32>,
 }
@@ -37,6 +40,7 @@ pub(super) fn from(partition: i32, fetch_offset: i64) -> FetchPartition {
     FetchPartition {
         partition,
         fetch_offset,
+        log_start_offset: 0,
         partition_max_bytes: 1 << 20,
         ..Default::default()
     }
@@ -69,6 +73,7 @@ impl Session {
             version: 13,
             topic_id: TOPIC,
             max_bytes: 1 << 20,
+            max_wait: Duration::ZERO,
             forgotten: Vec::new(),
         }
     }
@@ -87,6 +92,8 @@ impl Session {
             session_id: self.id,
             session_epoch: self.epoch,
             max_bytes: self.max_bytes,
+            min_bytes: 1,
+            max_wait_ms: self.max_wait.as_millis() as i32,
             topics: vec![FetchTopic {
                 topic: "t".into(),
                 topic_id: self.topic_id,
@@ -170,6 +177,32 @@ fn incremental_responses_contain_only_changes() {
             (vec![], 0),
             "an empty session ends"
         );
+    });
+}
+
+#[test]
+fn records_on_any_shard_end_a_wait_or_prevent_it() {
+    run(async || {
+        let node = TestNode::alone(3, &[("num.shards", "3")]).await;
+        let mut session = Session::open(&node, None).await;
+        session.fetch(&[0, 1, 2].map(|it| from(it, 0))).await;
+        session.max_wait = 2 * LATE;
+        let mut named = Vec::new();
+        for index in 0..3 {
+            append_to(&node, index).await;
+            assert_eq!(session.fetch(&named).await, [batches(index, 1)]);
+            let append_later = async {
+                until(|| Fetches::of(&node.shard).waiting() == 1).await;
+                append_to(&node, index).await;
+                std::future::pending::<Vec<Fetched>>().await
+            };
+            let (A(fetched) | B(fetched)) =
+                first_of(session.fetch(&[from(index, 1)]), append_later).await;
+            assert_eq!(fetched, [batches(index, 1)]);
+            named = vec![from(index, 2)];
+        }
+        session.max_wait = Duration::from_millis(1);
+        assert_eq!(session.fetch(&named).await, []);
     });
 }
 

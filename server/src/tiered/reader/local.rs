@@ -6,8 +6,8 @@ use std::time::Duration;
 use broker::partition::Partition;
 use broker::partition::fetch_watcher::FetchWatcher;
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
-use engine::{LogReadRange, ReadyOrPendingLogRead};
+use broker::shard::messaging::{Responder, ShardRequest};
+use engine::{LogRead, LogReadRange};
 use node::TopicIdPartition;
 use node::state::remote_logs::Cursor;
 use protocol::error::ErrorCode;
@@ -25,7 +25,7 @@ pub struct Follow(pub TopicIdPartition);
 impl ShardRequest for Follow {
     type Response = ();
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<()>) {
         let shard = shard.clone();
         ring::spawn(async move {
             if let Err(error) = follow(&shard, self.0).await {
@@ -51,8 +51,8 @@ async fn follow(shard: &Shard, source: TopicIdPartition) -> Result<(), Error> {
             return Err(Error::Metadata(ErrorCode::OffsetNotAvailable));
         }
         let slice = match plan(&partition, from)? {
-            Some(ReadyOrPendingLogRead::Ready(slice)) => slice,
-            Some(ReadyOrPendingLogRead::Pending(read)) => read.run().await?,
+            Some(LogRead::Ready(slice)) => slice,
+            Some(LogRead::Pending(read)) => read.run().await?,
             None => {
                 on_truncation(shard, source, from);
                 break;
@@ -71,7 +71,7 @@ async fn follow(shard: &Shard, source: TopicIdPartition) -> Result<(), Error> {
 }
 
 /// `None` if the log does not continue at the cursor.
-fn plan(partition: &Partition, from: Cursor) -> Result<Option<ReadyOrPendingLogRead>, Error> {
+fn plan(partition: &Partition, from: Cursor) -> Result<Option<LogRead>, Error> {
     let log = partition.log().map_err(Error::Metadata)?;
     let (start, end) = (log.log_start_offset(), log.log_end_offset());
     let diverges = from.next > start

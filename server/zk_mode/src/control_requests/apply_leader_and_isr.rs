@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use broker::partition::Partition;
 use broker::partition::result_collector::ResultCollector;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::partition_lifecycle::MissingLogReason::{self, Missing, NewReplica};
 use broker::shard::{Shard, tiered_replicas};
 use broker::shard_requests::split_by_shard::PartitionsByShard;
@@ -148,7 +148,7 @@ struct PartitionIndexInLeaderAndIsr {
 impl ShardRequest for ApplyLeaderAndIsrShardRequest {
     type Response = Vec<ErrorCode>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<ErrorCode>>) {
         let gather = ResultCollector::new(self.roles.len(), |results| done.put(results));
         let shard = shard.clone();
         ring::spawn(async move {

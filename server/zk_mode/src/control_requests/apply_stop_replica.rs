@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::{Shard, tiered_replicas};
 use broker::shard_requests::split_by_shard::PartitionsByShard;
 use controller::zk_broker::PartitionToStop;
@@ -62,7 +62,7 @@ struct StopPartitionsShardRequest {
 impl ShardRequest for StopPartitionsShardRequest {
     type Response = Vec<ErrorCode>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<ErrorCode>>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::{Shard, ShardId};
 use node::TopicIdPartition;
 use protocol::ids::{PartitionIndex, Uuid};
@@ -35,7 +35,7 @@ struct ListPartitionsShardRequest;
 impl ShardRequest for ListPartitionsShardRequest {
     type Response = Vec<(Arc<str>, TopicIdPartition)>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let partitions = shard.partitions().into_iter();
         let names = partitions.map(|partition| (partition.topic.clone(), partition.key));
         done.put(names.collect());

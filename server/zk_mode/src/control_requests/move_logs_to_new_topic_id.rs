@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use broker::partition::OpenPartitionArgs;
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use engine::TopicPartition;
 use engine::log::Log;
 use node::TopicIdPartition;
@@ -65,7 +65,7 @@ struct TakeLogShardRequest(TopicIdPartition);
 impl ShardRequest for TakeLogShardRequest {
     type Response = Option<(Log, Offset)>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;
@@ -88,7 +88,7 @@ struct ReopenWithTopicIdShardRequest {
 impl ShardRequest for ReopenWithTopicIdShardRequest {
     type Response = ();
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<()>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let (mut log, topic_id) = (self.log, self.key.topic_id);

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use controller::zk_broker::{ReceivedLeaderAndIsrTopic, wire_topic_id};
 use node::TopicIdPartition;
 use protocol::ids::LeaderEpoch;
@@ -74,7 +74,7 @@ struct IsPartitionUnassignedShardRequest(TopicIdPartition);
 impl ShardRequest for IsPartitionUnassignedShardRequest {
     type Response = bool;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<bool>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<bool>) {
         let log = replica(shard, &self.0).log;
         done.put(log == ReplicaLogOnlineStatus::Online(LeaderEpoch::NONE));
     }
@@ -86,7 +86,7 @@ struct MarkLogStrayShardRequest(TopicIdPartition);
 impl ShardRequest for MarkLogStrayShardRequest {
     type Response = ();
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<()>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;

@@ -20,7 +20,7 @@ use controller::zookeeper::{
 };
 use node::state::event_counters::ZkControllerStatistics;
 use node::state::listener_security::ListenerSecurityRegistry;
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use ring::mailbox::{MailboxReceiver, MailboxSender};
 use zookeeper::ZkWriteOp;
 
@@ -77,8 +77,8 @@ pub async fn run(
         let mut requests = Vec::new();
         let received = mailbox.recv_batch(&mut requests);
         let inputs = match first_of(event_loop.inbox.pop_all(), received).await {
-            FirstFinishedFutureOutput::A(inputs) => inputs.into(),
-            FirstFinishedFutureOutput::B(_) => Vec::new(),
+            First::A(inputs) => inputs.into(),
+            First::B(_) => Vec::new(),
         };
         mailbox.try_recv_batch(&mut requests);
         event_loop.serve(inputs, requests).await?;

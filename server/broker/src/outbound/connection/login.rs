@@ -6,7 +6,7 @@
 use std::time::Instant;
 
 use ring::event::oneshot;
-use ring::net::BytesOrFileSliceToSend;
+use ring::net::Piece;
 use security::sasl::{
     SaslClientLoginStateMachine, SaslClientLoginStepResult, SaslClientSessionLifetime,
     SaslMechanismAndCredentials,
@@ -15,7 +15,7 @@ use security::sasl::{
 use super::{BrokerConnectionError, BrokerConnectionState};
 
 /// A login that has a lifetime.
-pub(super) struct InterBrokerReauthenticationState {
+pub(super) struct LoginState {
     client: SaslMechanismAndCredentials,
     session: SaslClientSessionLifetime,
     repeat_at: Instant,
@@ -67,7 +67,7 @@ impl BrokerConnectionState {
             }
             let (sender, response) = oneshot();
             self.login_response.set(Some(sender));
-            let pieces = vec![BytesOrFileSliceToSend::Bytes(request.into())];
+            let pieces = vec![Piece::Bytes(request.into())];
             // The lifetime begins when the broker gets the request, or later.
             let sent_at = ring::timer::now();
             // If this fails, the task that receives finds the cause, such as a TLS alert.
@@ -82,12 +82,10 @@ impl BrokerConnectionState {
                 SaslClientLoginStepResult::Done(session) => {
                     let repeat_at = session.reauthenticate_after;
                     let repeat_at = repeat_at.and_then(|after| sent_at.checked_add(after));
-                    self.login.replace(repeat_at.map(|repeat_at| {
-                        InterBrokerReauthenticationState {
-                            client,
-                            session,
-                            repeat_at,
-                        }
+                    self.login.replace(repeat_at.map(|repeat_at| LoginState {
+                        client,
+                        session,
+                        repeat_at,
                     }));
                     return Ok(());
                 }

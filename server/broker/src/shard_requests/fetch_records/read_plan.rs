@@ -2,7 +2,7 @@
 
 use std::io;
 
-use engine::{PlannedTxnIndexLookup, ReadyOrPendingLogRead};
+use engine::{LogRead, PlannedTxnIndexLookup};
 
 use super::LogReadResult;
 use crate::partition::kafka_error;
@@ -11,7 +11,7 @@ use crate::shard_requests::remote_reads::add_aborted;
 
 pub struct ColdRead {
     /// `None` if the result has them already.
-    pub(super) records: Option<ReadyOrPendingLogRead>,
+    pub(super) records: Option<LogRead>,
     pub(super) aborted: Option<PlannedTxnIndexLookup>,
 }
 

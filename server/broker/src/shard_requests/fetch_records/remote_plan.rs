@@ -27,6 +27,12 @@ pub struct RemoteBudget {
     pub watcher: Option<Rc<FetchWatcher>>,
 }
 
+impl Drop for RemoteBudget {
+    fn drop(&mut self) {
+        self.watcher.iter().for_each(|it| it.cancel());
+    }
+}
+
 impl ReadParams {
     /// Continues a consumer's read that has ended with OFFSET_MOVED_TO_TIERED_STORAGE.
     #[cold]

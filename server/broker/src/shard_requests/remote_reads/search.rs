@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use engine::{ListOffsetsQuery, LogReadRange, SliceBatch, TimestampAndOffset, index_bytes};
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, TimestampMs};
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 use tiering::Span;
 
 use super::ERROR_DELAY;
@@ -18,7 +18,6 @@ use super::failure::Failure;
 use super::remote_log::RemoteLog;
 use crate::partition::{Partition, kafka_error};
 use crate::shard::Shard;
-use crate::shard_requests::fetch_wakeups::FetchWakeups;
 
 /// The bytes of one step through a segment.
 const SCANNED_BYTES: u32 = 1 << 20;
@@ -91,12 +90,11 @@ impl RemoteLog {
                 }
             }
         };
-        let waits = shard.service::<FetchWakeups>();
-        let ended = first_of(waits.ended(), ring::timer::sleep_until(deadline.0));
-        if let FirstFinishedFutureOutput::A(result) = first_of(attempts, ended).await {
+        let ended = first_of(shard.until_stopping(), ring::timer::sleep_until(deadline.0));
+        if let First::A(result) = first_of(attempts, ended).await {
             return result;
         }
-        if !waits.may_wait() {
+        if shard.is_stopping() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         if !is_reported {

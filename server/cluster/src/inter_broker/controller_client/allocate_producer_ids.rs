@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use broker::outbound::connection::error_of;
 use broker::shard::Shard;
-use broker::shard::messaging::{ShardRequest, ShardResponseSender};
+use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::services::OptionalService;
 use config::request_versions::ALLOCATE_PRODUCER_IDS;
 use protocol::api::ApiKey;
@@ -45,7 +45,7 @@ pub struct NextKraftProducerIdShardRequest;
 impl ShardRequest for NextKraftProducerIdShardRequest {
     type Response = Result<ProducerId, ErrorCode>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let shard = shard.clone();
         ring::spawn(async move {
             let id = ring::timer::timeout(WAIT_MAX, wait_for_id(&shard)).await;

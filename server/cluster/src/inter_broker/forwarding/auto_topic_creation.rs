@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::outbound::connection::{BrokerConnectionError, UndecodedInterBrokerResponse, error_of};
+use broker::outbound::connection::{BrokerConnectionError, ResponseFrame, error_of};
 use broker::request::ApiRequest;
 use broker::shard::Shard;
 use broker::shard::services::PerShardService;
@@ -207,10 +207,7 @@ impl RepeatableControllerRequest for CreateTopicsRequest<'static> {
         CreateTopicsRequest::encode(self, encoder, version)
     }
 
-    fn decode(
-        &self,
-        response: &UndecodedInterBrokerResponse,
-    ) -> Result<Self::Response, ControllerRequestError> {
+    fn decode(&self, response: &ResponseFrame) -> Result<Self::Response, ControllerRequestError> {
         let response = response.decode(CreateTopicsResponse::decode)?;
         let standby = ErrorCode::NotController;
         match response

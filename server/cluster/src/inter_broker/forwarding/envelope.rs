@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use broker::outbound::connection::{BrokerConnectionError, UndecodedInterBrokerResponse, error_of};
+use broker::outbound::connection::{BrokerConnectionError, ResponseFrame, error_of};
 use broker::shard::Shard;
 use bytes::Bytes;
 use node::state::kraft_status::KraftBrokerStatus;
@@ -83,10 +83,7 @@ impl RepeatableControllerRequest for EnvelopedClientRequest {
         envelope.encode(encoder, version)
     }
 
-    fn decode(
-        &self,
-        response: &UndecodedInterBrokerResponse,
-    ) -> Result<Bytes, ControllerRequestError> {
+    fn decode(&self, response: &ResponseFrame) -> Result<Bytes, ControllerRequestError> {
         self.body_of(response.decode(EnvelopeResponse::decode)?)
     }
 }

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use broker::outbound::connection::{
-    BrokerConnectionError, BrokerConnectionWithApiVersions, UndecodedInterBrokerResponse,
+    BrokerConnectionError, BrokerConnectionWithApiVersions, ResponseFrame,
 };
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::ApiKey;
@@ -41,7 +41,7 @@ impl KraftQuorumConnection {
         (destination, timeout): (&RaftEndpoint, Duration),
         (api, versions): (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<UndecodedInterBrokerResponse, KraftQuorumRequestError> {
+    ) -> Result<ResponseFrame, KraftQuorumRequestError> {
         let peer = match self.open.take().filter(|(to, _)| to == destination) {
             Some((_, peer)) => peer,
             None => {

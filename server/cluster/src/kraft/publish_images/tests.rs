@@ -21,7 +21,7 @@ use node::state::listener_security::ListenerSecurity;
 use node::state::metadata_mode::MetadataMode;
 use node::{SharedNodeState, TopicIdPartition};
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
-use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::event::{First, first_of};
 
 use super::*;
 use crate::inter_broker::controller_client::offline_replicas;
@@ -140,8 +140,8 @@ impl KraftTestBroker {
     async fn reported(&self) -> Vec<Uuid> {
         let unsent: &UnsentReplicaDirectoryAssignments = self.shard.metadata_service();
         match first_of(unsent.take(10), async {}).await {
-            FirstFinishedFutureOutput::A(all) => all.iter().map(|it| it.directory).collect(),
-            FirstFinishedFutureOutput::B(()) => Vec::new(),
+            First::A(all) => all.iter().map(|it| it.directory).collect(),
+            First::B(()) => Vec::new(),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use broker::outbound::connection::UndecodedInterBrokerResponse;
+use broker::outbound::connection::ResponseFrame;
 use broker::shard::Shard;
 use broker::shard::services::OptionalService;
 use controller::MetadataImage;
@@ -27,10 +27,7 @@ pub(super) enum KraftVoterEvent {
         RaftRequest,
         OneshotSender<(RaftResponse, RaftResponseContent)>,
     ),
-    Response(
-        u64,
-        Result<UndecodedInterBrokerResponse, RaftRequestFailure>,
-    ),
+    Response(u64, Result<ResponseFrame, RaftRequestFailure>),
     Append(Vec<u8>, OneshotSender<Result<(), RaftAppendError>>),
     ChangeVoters(
         RaftVoterChange,

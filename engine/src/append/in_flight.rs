@@ -1,0 +1,86 @@
+//! What a log keeps of its write from `assign_offsets_and_plan_write` until `finish`.
+
+use crate::append::finish::CompletedAppend;
+use crate::disk::reserves::Priority;
+use crate::index::transactions::{self, PendingTxnIndexEntries};
+use crate::leader_epochs::LeaderEpochCache;
+use crate::log::Log;
+use crate::segment::active::WrittenBatchMetadata;
+use protocol::ids::{Offset, TimestampMs};
+use std::cell::RefCell;
+
+/// The number of unused states that a thread keeps: enough for the writes of a busy turn.
+const SPARE_STATES_MAX: usize = 1024;
+/// About the number of batches that they may have room for.
+const SPARE_BATCHES_MAX: usize = 4 * SPARE_STATES_MAX;
+
+thread_local! {
+    /// All logs of a thread use these in turn, so they are in its cache.
+    #[allow(clippy::vec_box, reason = "a log holds one during its write")]
+    static SPARE: RefCell<Vec<Box<InFlightWrite>>> = const { RefCell::new(Vec::new()) };
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct InFlightWrite {
+    /// The result of each append if the write succeeds.
+    pub(crate) outcomes: Vec<CompletedAppend>,
+    pub(crate) batches: Vec<WrittenBatchMetadata>,
+    /// The log end when the write was started.
+    pub(crate) first_offset: Offset,
+    /// The log end after the write.
+    pub(crate) next_offset: Offset,
+    /// The leader epochs after the write, if they change.
+    pub(crate) epochs: Option<LeaderEpochCache>,
+    /// Base offset of the new segment, if the write begins with one.
+    pub(crate) rolls_to: Option<Offset>,
+    pub(crate) now: TimestampMs,
+    /// Number of bytes that the write adds to the index of aborted transactions.
+    pub(crate) aborted_bytes: usize,
+    /// Some batches are from the leader, so their records were not checked here.
+    pub(crate) has_unchecked: bool,
+    /// The lowest of its appends.
+    pub(crate) priority: Priority,
+}
+
+impl InFlightWrite {
+    pub(crate) fn begin(log_end: Offset, now: TimestampMs) -> Box<Self> {
+        let mut this = SPARE.with_borrow_mut(Vec::pop).unwrap_or_default();
+        (this.first_offset, this.next_offset, this.now) = (log_end, log_end, now);
+        (this.epochs, this.rolls_to) = (None, None);
+        (this.aborted_bytes, this.has_unchecked) = (0, false);
+        this.priority = Priority::default();
+        this
+    }
+
+    /// Moves the outcomes to `done`.
+    pub(super) fn end(mut self: Box<Self>, done: &mut Vec<CompletedAppend>) {
+        done.append(&mut self.outcomes);
+        self.batches.clear();
+        let room = self.batches.capacity().max(self.outcomes.capacity());
+        SPARE.with_borrow_mut(|spare| {
+            if spare.len() * room < SPARE_BATCHES_MAX && spare.len() < SPARE_STATES_MAX {
+                spare.push(self);
+            }
+        });
+    }
+
+    pub(super) fn bytes(&self) -> u32 {
+        self.batches.iter().map(|b| b.bytes).sum()
+    }
+
+    /// The transactions that the write aborts, for their index.
+    pub(crate) fn aborted(&mut self, log: &Log) -> Option<PendingTxnIndexEntries> {
+        let bytes = transactions::encode_staged(&log.producers);
+        self.aborted_bytes = bytes.len();
+        let active = &log.segments.active;
+        let (base_offset, position) = match self.rolls_to {
+            Some(base_offset) => (base_offset, 0),
+            None => (active.base_offset, active.txn_index_bytes as u64),
+        };
+        (!bytes.is_empty()).then_some(PendingTxnIndexEntries {
+            base_offset,
+            position,
+            bytes,
+        })
+    }
+}
