@@ -36,7 +36,7 @@ fn another_string_type_does_not_evade_a_path_length() {
         cp last.key renamed.key
         openssl req -x509 -config req.cnf -key last.key -subj /CN=last -out renamed.crt $CA
         STRINGS=MASK:0x800 issue both last renamed $CA
-        sed -i '/END/q' both.crt; cat last.crt >> both.crt
+        sed -i '/-----END/q' both.crt; cat last.crt >> both.crt
         for it in last rekeyed printable teletex bmp both; do issue of-$it alice $it; done",
     );
     let node = TlsNode::start(&[CLIENT_AUTH]);
@@ -123,7 +123,7 @@ fn pkcs12_may_have_older_ciphers() {
 fn a_chain_has_the_right_one_of_two_issuers_with_one_name() {
     let script = "issue old middle ca $CA; issue new middle ca $CA
         issue own own new -addext authorityKeyIdentifier=keyid
-        { cat own.key; for it in own old new; do sed '/END/q' $it.crt; done; } > own.pem; p12 own";
+        { cat own.key; for it in own old new; do sed '/-----END/q' $it.crt; done; } > own.pem; p12 own";
     assert_served(script, "own.p12", "PKCS12");
 }
 

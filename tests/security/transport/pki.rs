@@ -68,7 +68,7 @@ impl Pki {
     /// Whether the node responds to a client with this certificate.
     pub fn accepts(&self, port: u16, name: &str) -> bool {
         self.run(&format!(
-            "sed '1,/END/d' {name}.crt | grep . > issuers || cp ca.crt issuers"
+            "sed '1,/-----END/d' {name}.crt | grep . > issuers || cp ca.crt issuers"
         ));
         self.serves(
             port,
