@@ -31,7 +31,7 @@ fn small_batches_are_cached_while_they_are_read() {
     for _ in 0..2000 {
         append(&mut log, batch(9, 0)).unwrap();
     }
-    assert!(!is_cached(&mut log, 9), "nobody has read for long");
+    assert!(!is_cached(&mut log, 9), "the last read was long ago");
 }
 
 #[test]

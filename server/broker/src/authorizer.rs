@@ -22,7 +22,7 @@ use security::principal::KafkaPrincipal;
 use crate::authorizer::audit_log::{AclResultLoggingPolicy, AuditedAclCheck};
 use crate::request::ApiRequest;
 use crate::shard::Shard;
-use crate::shard::acl_cache::{AclDecisionCacheKey, AclSnapshotWithDecisionCache};
+use crate::shard::acl_cache::{AclDecisionCacheKey, CachedAcls};
 
 /// What an operation applies to.
 #[derive(Clone, Copy, Debug)]
@@ -74,7 +74,7 @@ struct AuthorizationContext {
     kind: KraftOrZkAuthorizerKind,
     default_result: ResultWithoutAcls,
     /// `None` for a super user.
-    acls: Option<Rc<AclSnapshotWithDecisionCache>>,
+    acls: Option<Rc<CachedAcls>>,
 }
 
 impl RequestAuthorizer {

@@ -1,4 +1,4 @@
-//! Takes back what only busy logs need: the tails that nobody has read, and the reserved space of one that is
+//! Takes back what only busy logs need: the tails without readers, and the reserved space of one that is
 //! quiet or whose disk gets full. Locks the program in memory when the first log is busy.
 
 use std::cell::RefCell;

@@ -5,7 +5,7 @@
 //! some too. One with records does not wait for it, except after [`StoreWait::DownloadingAgain`]. A failed read of the
 //! store ends the wait only after [`ERROR_DELAY`].
 //!
-//! Invariant: a fetch waits only after a round in which all parts were told to wake it.
+//! Invariant: a fetch waits only after a round in which every part has begun to watch for more records.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};

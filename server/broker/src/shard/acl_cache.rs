@@ -16,10 +16,10 @@ const NAMES_BYTES_MAX: usize = 512;
 
 /// The ACLs that a shard has used last.
 #[derive(Default)]
-pub struct AclCache(RefCell<Option<Rc<AclSnapshotWithDecisionCache>>>);
+pub struct AclCache(RefCell<Option<Rc<CachedAcls>>>);
 
 /// One version of the ACLs, and checks that it allows.
-pub(crate) struct AclSnapshotWithDecisionCache {
+pub(crate) struct CachedAcls {
     pub index: AclIndex,
     allowed: RefCell<Vec<AllowedAclCheckCacheEntry>>,
 }
@@ -43,18 +43,18 @@ struct AllowedAclCheckCacheEntry {
 
 impl AclCache {
     /// Returns `index`, with the remembered checks if it has not changed since the last call.
-    pub(crate) fn of(&self, index: &AclIndex) -> Rc<AclSnapshotWithDecisionCache> {
+    pub(crate) fn of(&self, index: &AclIndex) -> Rc<CachedAcls> {
         let mut last = self.0.borrow_mut();
         last.take_if(|last| !last.index.is_same(index));
         let new = || {
             let (index, allowed) = (index.clone(), RefCell::default());
-            Rc::new(AclSnapshotWithDecisionCache { index, allowed })
+            Rc::new(CachedAcls { index, allowed })
         };
         last.get_or_insert_with(new).clone()
     }
 }
 
-impl AclSnapshotWithDecisionCache {
+impl CachedAcls {
     pub(crate) fn has_allowed(&self, check: AclDecisionCacheKey<'_>) -> bool {
         self.allowed.borrow().get(check.slot()).is_some_and(|it| {
             it.action == Some(check.action())
