@@ -58,9 +58,10 @@ pub fn lose_metadata_topic(node: &Node) {
 }
 
 /// Tiers more of a log whose topic has lost its settings. No object may be deleted or uploaded again.
+/// The warning names any one partition of the topic.
 fn assert_tiering_resumes(node: &Node, store: &Store, log: &mut Log) {
     let objects = store.keys_of("t", "");
-    node.wait_for_line(&["t-0", NOT_TIERED]);
+    node.wait_for_line(&["partition=t-", NOT_TIERED]);
     log.assert_complete(node);
     tiered::alter(node, "t", &format!("{TIER},segment.bytes=1048576"));
     log.tier(node, 1);
