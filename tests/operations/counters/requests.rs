@@ -182,7 +182,7 @@ fn a_verification_of_partitions_has_its_own_name() {
 }
 
 #[test]
-fn fetch_sessions_and_their_evictions_are_counted() {
+fn fetch_sessions_and_their_evictions_are_counted_and_logged() {
     let slots = "max.incremental.fetch.session.cache.slots";
     let node = Node::start_with(setup().set(slots, "1"));
     node.create_topic("orders", 2);
@@ -209,7 +209,12 @@ fn fetch_sessions_and_their_evictions_are_counted() {
     assert_eq!(fetch((0, 0), 1).1, [1.0, 0.0]);
     let (larger, counts) = fetch((0, 0), 2);
     assert_eq!(counts, [1.0, 1.0]);
+    node.wait_for_line(&["a fetch session was evicted", slots]);
+    assert_eq!(fetch((0, 0), 1), (0, [1.0, 1.0]));
+    node.wait_for_line(&["a client gets no fetch session", slots]);
     assert_eq!(fetch((larger, -1), 2).1, [0.0, 1.0]);
+    fetch((larger, 1), 2);
+    node.wait_for_line(&["a client has to open a new fetch session"]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use logging::rate_limit::LineLimit;
 use node::metrics::scalars::ShardCounterKind;
 use node::metrics::topics::TopicCounterKind;
 use node::quota::request_quotas::FetchThrottleDecision;
@@ -138,6 +139,11 @@ pub(super) fn begin_topic(
 }
 
 pub(super) fn session_error(request: &ApiRequest, error: ErrorCode) -> RequestOutcome {
+    static LINES: LineLimit = LineLimit::few();
+    if let Some(more) = LINES.due(error) {
+        let (peer, reason) = (request.peer, error.message());
+        tracing::info!(%peer, reason, "a client has to open a new fetch session{more}");
+    }
     let response = FetchResponse {
         error_code: error.code(),
         ..Default::default()

@@ -392,3 +392,25 @@ impl Entry {
         has_moved || read.slice.is_some() || read.error != ErrorCode::None || read.is_urgent()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_idle_session_gives_back_the_memory_of_its_busiest_fetch() {
+        let mut session = Session::new(Weak::new(), 0, 0);
+        session.reads.reserve(10_000);
+        session.parts.push(Part {
+            owner: ShardId(0),
+            slots: Slab::new(),
+            changes: Vec::with_capacity(10_000),
+            read: None,
+        });
+        let room = |it: &Session| [it.reads.capacity(), it.parts[0].changes.capacity()];
+        session.clear_reads(5_000);
+        assert!(room(&session).iter().all(|it| *it >= 10_000));
+        session.clear_reads(0);
+        assert_eq!(room(&session), [ROOM_PER_CHANGE; 2]);
+    }
+}

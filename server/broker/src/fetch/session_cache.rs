@@ -11,6 +11,7 @@ use std::ops::{Deref, DerefMut, Range};
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
+use logging::rate_limit::LineLimit;
 use node::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
 use protocol::error::ErrorCode;
 use protocol::messages::fetch::in_frame::FetchRequest;
@@ -221,6 +222,7 @@ impl SessionCache {
         now: Instant,
     ) -> i32 {
         if !self.make_room(claim.is_follower, size, now) {
+            log_full("a client gets no fetch session");
             return 0;
         }
         let (range, id) = &mut self.ids;
@@ -259,6 +261,7 @@ impl SessionCache {
         let smaller = (self.by_id.iter())
             .filter(|(_, it)| !is_follower && !it.claim.is_follower && it.size < size);
         let smallest = smaller.min_by_key(|(_, it)| it.size).map(|(id, _)| *id);
+        smallest.inspect(|_| log_full("a fetch session was evicted for a larger one"));
         smallest.inspect(|id| self.evict(*id)).is_some()
     }
 
@@ -282,6 +285,15 @@ impl SessionCache {
             let room = &mut self.rooms[usize::from(cached.claim.is_follower)];
             (room.sessions, room.partitions) = (room.sessions - 1, room.partitions - cached.size);
         }
+    }
+}
+
+fn log_full(event: &str) {
+    static LINES: LineLimit = LineLimit::few();
+    if let Some(more) = LINES.due(event) {
+        tracing::info!(
+            "{event}: the cache has max.incremental.fetch.session.cache.slots sessions, or too many partitions{more}"
+        );
     }
 }
 

@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::task::{Context, Waker};
 
+use controller::record::RemoveTopicRecord;
 use protocol::batch::BatchIter;
 use protocol::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
@@ -326,6 +327,27 @@ fn an_unknown_partition_is_in_every_response_until_it_is_forgotten() {
             session.forgotten = vec![7];
             assert_eq!(session.fetch(&[]).await, []);
         }
+    });
+}
+
+#[test]
+fn a_partition_of_a_topic_that_is_deleted_during_a_wait_is_unknown() {
+    run(async || {
+        let node = TestNode::alone(1, &[]).await;
+        let (shard, mut session) = (&node.shard, Session::open(&node, None).await);
+        session.fetch(&[from(0, 0)]).await;
+        session.max_wait = 2 * LATE;
+        let delete = async {
+            until(|| Fetches::of(shard).waiting() == 1).await;
+            let mut image = MetadataImage::clone(&shard.image());
+            let removal = RemoveTopicRecord { topic_id: TOPIC };
+            image.apply(&MetadataRecord::RemoveTopic(removal)).unwrap();
+            shard.set_image(Arc::new(image), shard.live());
+            shard.delete_partition(&KEY).await.unwrap();
+            std::future::pending::<Vec<Fetched>>().await
+        };
+        let (A(fetched) | B(fetched)) = first_of(session.fetch(&[]), delete).await;
+        assert_eq!(fetched, [failed(0, ErrorCode::UnknownTopicOrPartition)]);
     });
 }
 
