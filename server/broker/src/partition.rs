@@ -146,6 +146,13 @@ pub struct DelayedProduce {
     pub slot: usize,
 }
 
+impl DelayedProduce {
+    /// Nothing was stored because of `error`.
+    pub fn reject(self, error: ErrorCode) {
+        self.gather.put(self.slot, AppendOutcome::rejected(error));
+    }
+}
+
 /// What gets the outcomes of appends. It may use their partitions again at once.
 pub trait AppendOutcomes {
     fn put(self: Rc<Self>, slot: usize, outcome: AppendOutcome);

@@ -20,7 +20,6 @@ mod respond;
 
 use std::cell::{OnceCell, RefCell};
 use std::rc::{Rc, Weak};
-use std::time::{Duration, Instant};
 
 use protocol::error::ErrorCode;
 use protocol::messages::produce::in_frame::ProduceRequest;
@@ -29,13 +28,13 @@ use slab::Slab;
 use self::check::Checker;
 use crate::authorizer::RequestAuthorizer;
 use crate::handlers::{ApiRow, Forwarding, Pass, RequestOrdering, Weight};
-use crate::partition::{Acks, AppendOutcome, AppendOutcomes, DelayedProduce};
+use crate::partition::{AppendOutcome, AppendOutcomes};
 use crate::request::ApiRequest;
 use crate::request::response_queue::PendingResponse;
 use crate::shard::lists::Lists;
 use crate::shard::services::PerShardService;
 use crate::shard::{Shard, ShardId};
-use crate::shard_requests::append_records::PartitionToAppend;
+use crate::shard_requests::append_records::{AppendParams, PartitionToAppend};
 
 /// The number of outcomes that the unused lists of a shard may have room for.
 const SPARE_OUTCOMES_MAX: usize = 16 * 1024;
@@ -72,16 +71,8 @@ struct Waiting {
 
 /// What goes from one shard to another.
 enum Row {
-    Append(Append),
+    Append(Place, PartitionToAppend, AppendParams),
     Outcome(Place, AppendOutcome),
-}
-
-struct Append {
-    part: PartitionToAppend,
-    acks: Acks,
-    deadline: Instant,
-    stall_max: Option<Duration>,
-    place: Place,
 }
 
 /// Where an outcome belongs: a shard, the key of a request there, and the number of a partition in it.
@@ -98,7 +89,9 @@ impl Produces {
                 lists: Lists::start(shard, |there, list| {
                     let this = Produces::of(there);
                     this.lists.drain(list, |row| match row {
-                        Row::Append(append) => this.append(there, append),
+                        Row::Append(place, part, params) => {
+                            part.append(there, params, this.clone(), place.0)
+                        }
                         Row::Outcome(place, outcome) => this.complete(there, place, outcome),
                     });
                 }),
@@ -120,29 +113,20 @@ impl Produces {
             (topic.partition_data.iter()).for_each(|part| checker.find_transaction(&part));
         }
         let key = self.add_waiting(count);
-        let (mut number, stall_max) = (0, shard.node.directories.stall_max());
+        let mut number = 0;
         for topic in body.topic_data.iter() {
             let topic_check = checker.topic(&topic);
             for part in topic.partition_data.iter() {
                 let place = Place::new(shard.id, key, number);
                 number += 1;
-                let (owner, part) = match checker.partition(&topic_check, &part) {
-                    Ok(checked) => checked,
-                    Err(rejected) => {
-                        self.complete(shard, place, rejected);
-                        continue;
+                match checker.partition(&topic_check, &part) {
+                    Ok((own, part)) if own == shard.id => {
+                        part.append(shard, checker.params(), self.clone(), place.0)
                     }
-                };
-                let append = Append {
-                    part,
-                    acks: checker.acks(),
-                    deadline: checker.deadline,
-                    stall_max,
-                    place,
-                };
-                match owner == shard.id {
-                    true => self.append(shard, append),
-                    false => self.lists.add(owner, Row::Append(append)),
+                    Ok((other, part)) => self
+                        .lists
+                        .add(other, Row::Append(place, part, checker.params())),
+                    Err(rejected) => self.complete(shard, place, rejected),
                 }
             }
         }
@@ -159,17 +143,6 @@ impl Produces {
             missing: partitions,
             request: None,
         })
-    }
-
-    /// On the shard that owns the partition.
-    fn append(self: &Rc<Self>, shard: &Shard, append: Append) {
-        let wait = DelayedProduce {
-            acks: append.acks,
-            deadline: append.deadline,
-            gather: self.clone(),
-            slot: append.place.0,
-        };
-        append.part.append(shard, append.stall_max, wait);
     }
 
     /// On the shard of the request.

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use broker::outbound::connection::error_of;
 use broker::partition::Acks;
 use broker::shard::Shard;
-use broker::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
+use broker::shard_requests::append_records::{AppendParams, AppendShardRequest, PartitionToAppend};
 use bytes::Bytes;
 use engine::append::AppendOrigin;
 use node::{TopicIdPartition, clock};
@@ -131,9 +131,11 @@ async fn append_here(
         origin: AppendOrigin::Client,
     }];
     let request = AppendShardRequest {
-        acks: Acks::All,
-        deadline,
-        stall_max: None,
+        params: AppendParams {
+            acks: Acks::All,
+            deadline,
+            stall_max: None,
+        },
         partitions,
     };
     let outcome = &shard.send_request(shard.owner(&key), request).await[0];

@@ -62,7 +62,7 @@ impl Partition {
         let queued = self.state.borrow().check_fetched(batches, epoch);
         match queued {
             Ok(queued) => self.enqueue(queued, epoch, wait, None),
-            Err(error) => wait.gather.put(wait.slot, AppendOutcome::rejected(error)),
+            Err(error) => wait.reject(error),
         }
     }
 

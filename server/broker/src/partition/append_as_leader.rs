@@ -12,10 +12,10 @@ use engine::append::{AppendError, AppendOrigin, AppendRequest};
 use engine::{AppendCheckOutcome, QueuedAppend, UnvalidatedAppend};
 use node::clock;
 use node::metrics::topics::{ProducedRecordSetSize, TopicCounterKind};
-use protocol::error::ErrorCode;
+use protocol::error::ErrorCode::NotLeaderOrFollower;
 use protocol::ids::LeaderEpoch;
 
-use super::{AppendOutcome, DelayedProduce, Partition};
+use super::{DelayedProduce, Partition};
 use crate::partition::kafka_error;
 
 /// Appends that arrived while an earlier one is being prepared, or during a pause.
@@ -112,7 +112,9 @@ impl Partition {
         if std::mem::take(&mut state.arriving.is_paused) {
             let paused = std::mem::take(&mut state.arriving.waiting);
             drop(state);
-            paused.into_iter().for_each(|it| reject(it.wait));
+            paused
+                .into_iter()
+                .for_each(|it| it.wait.reject(NotLeaderOrFollower));
         }
     }
 
@@ -133,7 +135,7 @@ impl Partition {
             let (preparation, now) = (large.preparation, clock::now_ms());
             match ring::compute(move || preparation.run(Some(now))).await {
                 // It has stepped down meanwhile, which does not end the epoch.
-                Ok(_) if self.leader().is_err() => reject(large.wait),
+                Ok(_) if self.leader().is_err() => large.wait.reject(NotLeaderOrFollower),
                 Ok(queued) => self.enqueue(queued, large.epoch, large.wait, Some(large.size)),
                 Err(error) => self.fail(large.wait, Some(large.size), &error),
             }
@@ -159,7 +161,7 @@ impl Partition {
         let (wait, size) = (arrival.wait, ProducedRecordSetSize::of(&arrival.batches));
         let (Some(log), Some(leader)) = (state.log.get(), state.role.leader()) else {
             drop(state);
-            reject(wait);
+            wait.reject(NotLeaderOrFollower);
             return None;
         };
         let epoch = leader.epoch();
@@ -198,7 +200,7 @@ impl Partition {
         if state.log.get().is_none() || state.role.epoch() != epoch {
             // The epoch ended while the append was prepared, and its batches are of that epoch.
             drop(state);
-            return reject(wait);
+            return wait.reject(NotLeaderOrFollower);
         }
         let log = state.log.in_use();
         if let Err(error) = log.enqueue_checked(queued) {
@@ -219,9 +221,4 @@ impl Partition {
         }
         wait.gather.put(wait.slot, kafka_error::of_append(error));
     }
-}
-
-fn reject(wait: DelayedProduce) {
-    let rejected = AppendOutcome::rejected(ErrorCode::NotLeaderOrFollower);
-    wait.gather.put(wait.slot, rejected);
 }

@@ -17,6 +17,7 @@ use ring::{MountedFileSystem, PendingWrite};
 
 use super::Partition;
 use super::advance_high_watermark::Completed;
+use super::stalled_disk::Kind;
 
 /// Further writes begin a new group, so that the first ones do not wait long, and a slow disk shows progress.
 const GROUP_BYTES_MAX: usize = 1 << 20;
@@ -102,7 +103,7 @@ impl InFlight {
                     _pending: disk.begin_write(ring::timer::now()),
                 });
             }
-            partition.on_write_begun(disk);
+            partition.begin_disk_wait(Kind::Write, disk);
             self.groups[at].bytes += write.bytes();
             self.groups[at].writes.push((partition, write.start()));
         }
@@ -115,7 +116,7 @@ impl InFlight {
                 let Poll::Ready(written) = Pin::new(write).poll(context) else {
                     return true;
                 };
-                partition.on_write_ended();
+                partition.end_disk_wait(Kind::Write);
                 partition.finish_write(written);
                 group.writes.pop();
             }

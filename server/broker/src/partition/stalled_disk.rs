@@ -19,9 +19,8 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 /// The write and the flush in progress.
 #[derive(Debug, Default)]
 pub(super) struct DiskOperations {
-    write: Option<DiskOperation>,
-    /// Only if appends wait for it.
-    flush: Option<DiskOperation>,
+    /// By [`Kind`].
+    running: [Option<DiskOperation>; 2],
     /// This wait has been logged.
     is_reported: bool,
     /// See [`Partition::decline_leadership`].
@@ -44,61 +43,59 @@ impl DiskOperation {
     }
 }
 
-type Place = fn(&mut DiskOperations) -> &mut Option<DiskOperation>;
+#[derive(Clone, Copy)]
+pub(super) enum Kind {
+    Write,
+    /// Only if appends wait for it.
+    Flush,
+}
 
 /// A write or flush in progress.
 #[must_use]
 pub(super) struct DiskWait<'a> {
     partition: &'a Partition,
-    place: Place,
+    kind: Kind,
     _pending: ring::PendingWrite,
 }
 
 impl Drop for DiskWait<'_> {
     fn drop(&mut self) {
-        self.partition.end_disk_wait(self.place);
+        self.partition.end_disk_wait(self.kind);
     }
 }
 
 impl Partition {
     /// Counts a write or a truncation until the result is dropped.
     pub(super) fn watch_write(&self, disk: MountedFileSystem) -> DiskWait<'_> {
-        self.watch_disk(|waits| &mut waits.write, disk)
+        self.watch_disk(Kind::Write, disk)
     }
 
     /// The same for a flush, if appends wait for it.
     pub(super) fn watch_flush(&self, disk: MountedFileSystem) -> Option<DiskWait<'_>> {
         let is_awaited = !self.state.borrow().unflushed.is_empty();
-        is_awaited.then(|| self.watch_disk(|waits| &mut waits.flush, disk))
+        is_awaited.then(|| self.watch_disk(Kind::Flush, disk))
     }
 
-    /// The same for a write of `log_writer`, which counts the writes of the disk itself.
-    pub(super) fn on_write_begun(&self, disk: MountedFileSystem) {
-        self.begin_disk_wait(|waits| &mut waits.write, disk);
-    }
-
-    pub(super) fn on_write_ended(&self) {
-        self.end_disk_wait(|waits| &mut waits.write);
-    }
-
-    fn watch_disk(&self, place: Place, disk: MountedFileSystem) -> DiskWait<'_> {
-        self.begin_disk_wait(place, disk);
+    fn watch_disk(&self, kind: Kind, disk: MountedFileSystem) -> DiskWait<'_> {
+        self.begin_disk_wait(kind, disk);
         DiskWait {
             partition: self,
-            place,
+            kind,
             _pending: disk.begin_write(ring::timer::now()),
         }
     }
 
-    fn begin_disk_wait(&self, place: Place, disk: MountedFileSystem) {
+    /// The caller counts the operation for its disk.
+    pub(super) fn begin_disk_wait(&self, kind: Kind, disk: MountedFileSystem) {
         let since = ring::timer::now();
         self.watch_deadlines();
-        *place(&mut self.state.borrow_mut().disk_waits) = Some(DiskOperation { disk, since });
+        let waits = &mut self.state.borrow_mut().disk_waits;
+        waits.running[kind as usize] = Some(DiskOperation { disk, since });
     }
 
-    fn end_disk_wait(&self, place: Place) {
+    pub(super) fn end_disk_wait(&self, kind: Kind) {
         let waits = &mut self.state.borrow_mut().disk_waits;
-        if let Some(wait) = place(waits).take()
+        if let Some(wait) = waits.running[kind as usize].take()
             && std::mem::take(&mut waits.is_reported)
         {
             tracing::info!(
@@ -112,13 +109,13 @@ impl Partition {
     /// Whether a write is in progress, or a flush that appends wait for.
     pub fn waits_for_disk(&self) -> bool {
         let waits = &self.state.borrow().disk_waits;
-        waits.write.is_some() || waits.flush.is_some()
+        waits.running.iter().any(Option::is_some)
     }
 
     /// How long such a write or flush has been hanging.
     pub fn hanging_for(&self, now: Instant) -> Duration {
         let waits = &self.state.borrow().disk_waits;
-        let both = [waits.write, waits.flush].into_iter().flatten();
+        let both = waits.running.iter().flatten();
         let hanging = both.map(|wait| wait.hanging_for(now));
         hanging.max().unwrap_or_default()
     }

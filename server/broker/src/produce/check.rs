@@ -20,7 +20,7 @@ use crate::partition::{Acks, AppendOutcome};
 use crate::request::ApiRequest;
 use crate::shard::routes::TopicRoute;
 use crate::shard::{Shard, ShardId};
-use crate::shard_requests::append_records::PartitionToAppend;
+use crate::shard_requests::append_records::{AppendParams, PartitionToAppend};
 use crate::transaction::ProduceTransaction;
 
 /// The first version that supports TRANSACTION_ABORTABLE.
@@ -42,7 +42,7 @@ pub struct Checker<'a> {
     acks: Result<Acks, ErrorCode>,
     pub transaction: Option<ProduceTransaction>,
     origin: AppendOrigin,
-    pub deadline: Instant,
+    deadline: Instant,
 }
 
 /// A topic of the request.
@@ -108,8 +108,12 @@ impl<'a> Checker<'a> {
         Ok(())
     }
 
-    pub fn acks(&self) -> Acks {
-        self.acks.expect("a partition has passed the checks")
+    pub fn params(&self) -> AppendParams {
+        AppendParams {
+            acks: self.acks.expect("a partition has passed the checks"),
+            deadline: self.deadline,
+            stall_max: self.shard.node.directories.stall_max(),
+        }
     }
 
     pub fn topic<'t>(&self, topic: &TopicProduceData<'t>) -> CheckedTopic<'t> {

@@ -49,9 +49,7 @@ pub async fn handle(
             }
         }
         let shard_request = |partitions| AppendShardRequest {
-            acks: checker.acks(),
-            deadline: checker.deadline,
-            stall_max: shard.node.directories.stall_max(),
+            params: checker.params(),
             partitions,
         };
         let outcomes = match &checker.transaction {

@@ -301,22 +301,16 @@ impl ReplicaFetcher {
         }
         let activity = replica.permitted(activity);
         replica.activity.set(activity);
-        let mut session = self.session.borrow_mut();
-        match activity {
-            Activity::Fetching => session.fetch(key),
-            Activity::Busy | Activity::Stopped => session.exclude(key),
-            Activity::Paused(_) => {
-                session.exclude(key);
-                self.paused.borrow_mut().push(replica.clone());
-            }
-            Activity::Tiered => {
-                session.exclude(key);
-                self.tiered.borrow_mut().push(replica.clone());
-            }
-            Activity::OutOfRange => {
-                session.exclude(key);
-                self.out_of_range.borrow_mut().push(replica.clone());
-            }
+        if activity == Activity::Fetching {
+            return self.session.borrow_mut().fetch(key);
         }
+        self.session.borrow_mut().exclude(key);
+        let list = match activity {
+            Activity::Fetching | Activity::Busy | Activity::Stopped => return,
+            Activity::Paused(_) => &self.paused,
+            Activity::Tiered => &self.tiered,
+            Activity::OutOfRange => &self.out_of_range,
+        };
+        list.borrow_mut().push(replica.clone());
     }
 }

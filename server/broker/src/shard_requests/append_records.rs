@@ -12,7 +12,7 @@ use node::state::rejected_first_batches::{ProducedBatch, ProducedTopic};
 use protocol::error::ErrorCode;
 
 use crate::partition::result_collector::ResultCollector;
-use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition};
+use crate::partition::{Acks, AppendOutcome, AppendOutcomes, DelayedProduce, Partition};
 use crate::shard::Shard;
 use crate::shard::messaging::{Responder, ShardRequest};
 
@@ -25,14 +25,20 @@ pub struct PartitionToAppend {
     pub origin: AppendOrigin,
 }
 
-/// One produce request's partitions on one shard. The response has an outcome for each, in order.
-pub struct AppendShardRequest {
+/// What all appends of a request have in common.
+#[derive(Clone, Copy)]
+pub struct AppendParams {
     /// When an append is acknowledged.
     pub acks: Acks,
     /// The deadline for replication with acks=all.
     pub deadline: Instant,
     /// How long a partition's disk may have stalled, if the shard that received the request is at its memory limit.
     pub stall_max: Option<Duration>,
+}
+
+/// One produce request's partitions on one shard. The response has an outcome for each, in order.
+pub struct AppendShardRequest {
+    pub params: AppendParams,
     pub partitions: Vec<PartitionToAppend>,
 }
 
@@ -49,36 +55,37 @@ impl AppendShardRequest {
     /// Appends to each partition; its outcome goes into the slot of the same index.
     pub fn append(self, shard: &Rc<Shard>, gather: &Rc<ResultCollector<AppendOutcome>>) {
         for (slot, requested) in self.partitions.into_iter().enumerate() {
-            let wait = DelayedProduce {
-                acks: self.acks,
-                deadline: self.deadline,
-                gather: gather.clone(),
-                slot,
-            };
-            requested.append(shard, self.stall_max, wait);
+            requested.append(shard, self.params, gather.clone(), slot);
         }
     }
 }
 
 impl PartitionToAppend {
-    /// Appends on the shard that owns the partition. See [`AppendShardRequest::stall_max`].
-    pub fn append(self, shard: &Shard, stall_max: Option<Duration>, wait: DelayedProduce) {
-        match self.partition(shard, wait.acks, stall_max) {
+    /// Appends on the shard that owns the partition. The outcome goes into a `slot` of `gather`.
+    pub fn append(
+        self,
+        shard: &Shard,
+        params: AppendParams,
+        gather: Rc<dyn AppendOutcomes>,
+        slot: usize,
+    ) {
+        let wait = DelayedProduce {
+            acks: params.acks,
+            deadline: params.deadline,
+            gather,
+            slot,
+        };
+        match self.partition(shard, params) {
             Ok(partition) => partition.append(self.batches, self.origin, wait),
             Err(error) => {
                 self.count_rejection(shard, error);
-                wait.gather.put(wait.slot, AppendOutcome::rejected(error));
+                wait.reject(error);
             }
         }
     }
 
-    /// The partition, if this node can append to it with these acks.
-    fn partition(
-        &self,
-        shard: &Shard,
-        acks: Acks,
-        stall_max: Option<Duration>,
-    ) -> Result<Rc<Partition>, ErrorCode> {
+    /// The partition, if this node can append to it now.
+    fn partition(&self, shard: &Shard, params: AppendParams) -> Result<Rc<Partition>, ErrorCode> {
         let (first_batches, now) = (&shard.node.first_batches, ring::timer::now());
         let reject = |topic: &str, error| {
             first_batches.on_rejected(self.of_topic(ProducedTopic::Name(topic)), error, now);
@@ -91,11 +98,11 @@ impl PartitionToAppend {
                 None => ErrorCode::UnknownTopicOrPartition,
             }
         })?;
-        if acks == Acks::All {
+        if params.acks == Acks::All {
             let in_sync = partition.require_in_sync();
             in_sync.map_err(|error| reject(&partition.topic, error))?;
         }
-        if stall_max.is_some_and(|max| partition.disk_stalled_for(now) >= max) {
+        if (params.stall_max).is_some_and(|max| partition.disk_stalled_for(now) >= max) {
             report_stall(&partition);
             partition.on_rejected(ErrorCode::RequestTimedOut);
             return Err(reject(&partition.topic, ErrorCode::RequestTimedOut));

@@ -13,7 +13,7 @@ use broker::shard::messaging::ShardOutbox;
 use broker::shard::role_change_hooks::ReplicaRoleChangeListener;
 use broker::shard::services::PerShardServiceRegistry;
 use broker::shard::{METADATA_SHARD, ShardId, unwritable_partitions};
-use broker::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
+use broker::shard_requests::append_records::{AppendParams, AppendShardRequest, PartitionToAppend};
 use bytes::Bytes;
 use cluster::metadata::change::MetadataChangeQueue;
 use config::ServerConfig;

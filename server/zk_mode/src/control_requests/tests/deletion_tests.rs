@@ -114,9 +114,11 @@ fn kafka_9235_a_leader_that_is_reassigned_away_resigns() {
         assert_eq!(broker.stop(0, 4, true).await, 0);
         assert!(broker.observed().contains(&"leads no more t-0".to_owned()));
         let append = AppendShardRequest {
-            stall_max: None,
-            acks: Acks::Leader,
-            deadline: ring::timer::now(),
+            params: AppendParams {
+                stall_max: None,
+                acks: Acks::Leader,
+                deadline: ring::timer::now(),
+            },
             partitions: vec![PartitionToAppend {
                 key,
                 batches: Bytes::new(),
