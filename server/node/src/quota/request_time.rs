@@ -48,8 +48,11 @@ impl RequestTimeQuota {
         }
     }
 
-    /// Runs a handler until it waits. It may call [`Self::count`] meanwhile.
+    /// Runs a handler until it waits. It may call [`Self::count`] meanwhile, and this function too.
     pub fn run<T>(&self, step: impl FnOnce() -> T) -> T {
+        if self.running_since.get().is_some() {
+            return step();
+        }
         self.running_since.set(Some(Instant::now()));
         let result = step();
         if let Some(since) = self.running_since.take() {

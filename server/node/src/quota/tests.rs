@@ -262,6 +262,22 @@ fn request_time_delays_by_at_most_a_window() {
 }
 
 #[test]
+fn the_time_before_a_nested_measurement_counts() {
+    // This allows 0.1 ms in ten seconds.
+    let shards = Shards::with(ANN, "request_percentage", 0.001);
+    let (client, now) = (shards.client(0, "ann", "a"), shards.begin);
+    let request = client.begin((ApiKey::Heartbeat, 1), 100, now);
+    let throttle_ms = request.measure(&client.shard, || {
+        let began = Instant::now();
+        while began.elapsed() < Duration::from_millis(1) {
+            std::hint::spin_loop();
+        }
+        request.measure(&client.shard, || respond(&request, 0, now))
+    });
+    assert_eq!(throttle_ms, 1000);
+}
+
+#[test]
 fn requests_of_brokers_count_only_if_they_are_refused() {
     let shards = Shards::with(ANN, "request_percentage", 100.0);
     let (client, now) = (shards.client(0, "ann", "a"), shards.begin);
