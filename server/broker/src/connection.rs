@@ -24,6 +24,7 @@ mod throttle;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -35,7 +36,7 @@ use node::metrics::requests::QueuedRequestTimes;
 use node::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
 use node::quota::connection_throttle::ConnectionThrottle;
 use node::state::share_sessions::ConnectionId;
-use ring::event::{LocalNotify, oneshot};
+use ring::event::{LocalNotify, first_of, oneshot};
 use ring::net::{Piece, TcpStream};
 use security::principal::KafkaPrincipal;
 
@@ -85,7 +86,7 @@ pub struct ClientConnection {
     share_id: Cell<Option<ConnectionId>>,
     /// `None` once the connection has ended here. Its requests may hold it for longer.
     counted: RefCell<Option<ConnectionCount>>,
-    /// Notified when the node closes the connection, which ends a wait for a quota and a handshake.
+    /// Notified when the node closes the connection, which ends whatever it waits for.
     closed: LocalNotify,
     /// Notified when the connection has ended, so that its waiting fetches end.
     pub ended: LocalNotify,
@@ -165,14 +166,14 @@ impl ClientConnection {
     /// Serves the connection until it has ended or continues on another shard. That one gets what is
     /// returned; otherwise the caller closes the transport.
     pub async fn run(self: Rc<Self>, shard: Rc<Shard>) -> Option<MovedConnection> {
-        // One that was closed on its arrival does not serve the request that moved with it.
-        if self.reason.borrow().is_none() {
-            let writer = self.write_responses();
-            let dispatcher = Dispatcher::new(&shard);
-            let reader = self.read_requests(&shard, &dispatcher);
-            ring::event::first_of(reader, writer).await;
-            dispatcher.abandon_fetches(&self);
+        let dispatcher = Dispatcher::new(&shard);
+        {
+            let reader = pin!(self.read_requests(&shard, &dispatcher));
+            let writer = pin!(self.write_responses());
+            // One that was closed on its arrival does not serve the request that moved with it.
+            first_of(self.closed.wait(), first_of(reader, writer)).await;
         }
+        dispatcher.abandon_fetches(&self);
         let counted = self.counted.take();
         if let Some(to) = self.moves_to.get() {
             return Some(MovedConnection {
@@ -264,17 +265,13 @@ impl ClientConnection {
                 self.note_client_software(&frame);
                 affinity.on_request(&frame);
                 self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
-                if !self.wait_for_quotas(shard, &mut priority).await {
-                    return None;
-                }
+                self.wait_for_quotas(shard, &mut priority).await;
                 if !shard.is_stopping() && self.authenticate(shard, &mut sasl, &frame).await {
                     self.begin(shard, dispatcher, &frame, times).await;
                 }
             }
             self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
-            if !self.wait_while_held(shard, &mut priority).await {
-                return None;
-            }
+            self.wait_while_held(shard, &mut priority).await;
             // A login has its own limit on memory, and must not take the permit that others wait for.
             if sasl.pending.is_none() {
                 let partial = self.transport.has_partial_frame(&reader);

@@ -5,7 +5,6 @@ use std::rc::Rc;
 
 use logging::text::Quoted;
 use node::metrics::connections::ListenerCounters;
-use ring::event::{First, first_of};
 use security::principal::KafkaPrincipal;
 use security::tls::TlsServerContext;
 
@@ -58,10 +57,7 @@ impl ClientConnection {
             let has_sasl = security.sasl.is_some();
             // Boxed, so that the tasks of all connections stay small.
             let accepted = Box::pin(self.accept_tls(shard, tls, &pending, has_sasl));
-            let ended = first_of(self.closed.wait(), accepted).await;
-            let First::B(Some(principal)) = ended else {
-                return None;
-            };
+            let principal = accepted.await?;
             self.principal.replace(principal);
             if !has_sasl {
                 ListenerCounters::of(self.listener).on_login_succeeded();

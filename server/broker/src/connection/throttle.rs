@@ -3,8 +3,6 @@
 
 use std::time::{Duration, Instant};
 
-use ring::event::{First, first_of};
-
 use crate::connection::ClientConnection;
 use crate::shard::Shard;
 use crate::shard::memory_admission::ExceedPermit;
@@ -20,12 +18,8 @@ impl ClientConnection {
         held_until.map_or(last_active, |until| until.max(last_active))
     }
 
-    /// Waits until the next request may begin. Returns false if the connection was closed meanwhile.
-    pub(super) async fn wait_for_quotas(
-        &self,
-        shard: &Shard,
-        priority: &mut Option<ExceedPermit>,
-    ) -> bool {
+    /// Waits until the next request may begin.
+    pub(super) async fn wait_for_quotas(&self, shard: &Shard, priority: &mut Option<ExceedPermit>) {
         if self.throttle.is_serial() && !self.responses.is_empty() {
             *priority = None;
             self.responses.wait_below(1).await;
@@ -33,24 +27,16 @@ impl ClientConnection {
         self.wait_while_held(shard, priority).await
     }
 
-    /// Waits until the connection may receive. Returns false if it was closed meanwhile.
-    pub(super) async fn wait_while_held(
-        &self,
-        shard: &Shard,
-        priority: &mut Option<ExceedPermit>,
-    ) -> bool {
+    /// Waits until the connection may receive.
+    pub(super) async fn wait_while_held(&self, shard: &Shard, priority: &mut Option<ExceedPermit>) {
         if self.throttle.planned_end().is_none() {
-            return true;
+            return;
         }
         // All other connections of the shard may be waiting for this permit.
         *priority = None;
         while let Some(until) = self.throttle.held_until(&shard.quotas, ring::timer::now()) {
-            let step = ring::timer::sleep_until(until.min(ring::timer::now() + CHECK_INTERVAL));
-            if let First::A(()) = first_of(self.closed.wait(), step).await {
-                return false;
-            }
+            ring::timer::sleep_until(until.min(ring::timer::now() + CHECK_INTERVAL)).await;
         }
         self.last_active.set(ring::timer::now());
-        true
     }
 }

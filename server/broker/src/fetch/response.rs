@@ -84,9 +84,7 @@ pub(super) fn withhold(request: &ApiRequest, mut session: OpenSession) -> Reques
         session_id: session.claim.id,
         ..Default::default()
     };
-    for (_, read) in &mut session.reads {
-        read.slice = None;
-    }
+    session.drop_records();
     session.keep();
     request.respond(&response, FetchResponse::encode)
 }

@@ -266,6 +266,11 @@ impl Session {
         }
     }
 
+    /// Releases the memory and the files of records that are not sent now. The next round reads them again.
+    pub fn drop_records(&mut self) {
+        self.reads.iter_mut().for_each(|it| it.1.slice = None);
+    }
+
     fn remove_read(&mut self, key: u32) {
         if let Some(at) = self.entries[key as usize].read.take() {
             self.reads.swap_remove(at as usize);

@@ -154,6 +154,7 @@ impl Fetches {
         let until = fetch.waits_until(shard, now);
         match until.filter(|it| now < *it && !shard.is_stopping()) {
             Some(until) if fetch.may_wait && !fetch.is_woken => {
+                fetch.session.drop_records();
                 fetch.waiting = Some((until, DelayedFetchTime::begin()));
                 self.set_deadline(until, Due::Fetch(key));
             }

@@ -23,6 +23,7 @@ pub(super) struct Session {
     pub(super) leader_epoch: i32,
     pub(super) version: i16,
     topic_id: Uuid,
+    min_bytes: i32,
     max_bytes: i32,
     max_wait: Duration,
     /// For the next fetch.
@@ -73,6 +74,7 @@ impl Session {
             leader_epoch: -1,
             version: 13,
             topic_id: TOPIC,
+            min_bytes: 1,
             max_bytes: 1 << 20,
             max_wait: Duration::ZERO,
             forgotten: Vec::new(),
@@ -93,7 +95,7 @@ impl Session {
             session_id: self.id,
             session_epoch: self.epoch,
             max_bytes: self.max_bytes,
-            min_bytes: 1,
+            min_bytes: self.min_bytes,
             max_wait_ms: self.max_wait.as_millis() as i32,
             topics: vec![FetchTopic {
                 topic: "t".into(),
@@ -250,6 +252,51 @@ fn pipelined_fetches_of_a_session_run_one_after_the_other() {
                 0
             );
         }
+    });
+}
+
+#[test]
+fn closing_a_connection_ends_its_pipelined_fetches() {
+    run(async || {
+        let node = TestNode::alone(1, &[]).await;
+        let mut session = Session::open(&node, None).await;
+        session.fetch(&[from(0, 0)]).await;
+        let _sent = [1, 2].map(|session_epoch| {
+            let request = FetchRequest {
+                session_id: session.id,
+                session_epoch,
+                min_bytes: 1,
+                max_wait_ms: i32::MAX,
+                ..Default::default()
+            };
+            let encode = |encoder: &mut _, version| request.encode(encoder, version);
+            (session.link)
+                .send_request(ApiKey::Fetch, session.version, encode)
+                .unwrap()
+        });
+        until(|| Fetches::of(&node.shard).waiting() == 1).await;
+        node.connections.borrow()[0].close("test");
+        until(|| Fetches::of(&node.shard).waiting() == 0).await;
+    });
+}
+
+#[test]
+fn a_waiting_fetch_holds_no_records() {
+    run(async || {
+        let node = TestNode::alone(1, &[]).await;
+        let (mut session, named) = (Session::open(&node, None).await, [from(0, 0)]);
+        session.fetch(&named).await;
+        node.append(Acks::All, b"too few bytes").await;
+        (session.min_bytes, session.max_wait) = (1000, LATE);
+        let mut fetch = pin!(session.fetch(&named));
+        let waits = until(|| Fetches::of(&node.shard).waiting() == 1);
+        assert_eq!(first_of(&mut fetch, waits).await, B(()));
+        let with_copy = ring::buffer::pool().in_use_bytes();
+        engine::expire_copies();
+        engine::expire_copies();
+        assert!(ring::buffer::pool().in_use_bytes() < with_copy);
+        node.append(Acks::All, &[0; 1000]).await;
+        assert_eq!(fetch.await, [batches(0, 2)]);
     });
 }
 
