@@ -25,6 +25,7 @@ use crate::segment::active::ActiveSegment;
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs, Uuid};
+use ring::prefetch;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -123,6 +124,33 @@ impl Log {
     pub fn enqueue_checked(&mut self, append: QueuedAppend) -> Result<(), AppendError> {
         self.require_online()?;
         self.queue.push(append, self.config.queued_bytes_max)
+    }
+
+    /// Begins to load what an append reaches through pointers ([`ring::prefetch`]).
+    pub fn prefetch_for_append(&self) {
+        let active = &self.segments.active;
+        prefetch::value(&*self.config);
+        self.queue.prefetch();
+        prefetch::end(self.epochs.entries().last());
+        active.file.shared().prefetch();
+        active.file.tail().prefetch();
+    }
+
+    /// The same for [`Log::finish_write`].
+    pub fn prefetch_for_finish(&self) {
+        let active = &self.segments.active;
+        (self.in_flight.iter()).for_each(|it| prefetch::value(&**it));
+        active.recent.prefetch();
+        active.offset_index.prefetch();
+        active.time_index.prefetch();
+        prefetch::value(&*self.config);
+    }
+
+    /// The same for [`Log::read_tail`].
+    pub fn prefetch_for_read(&self) {
+        prefetch::value(&self.config.tiering);
+        self.segments.active.recent.prefetch();
+        self.segments.active.file.tail().prefetch();
     }
 
     fn require_online(&self) -> Result<(), AppendError> {

@@ -4,6 +4,7 @@ pub(crate) mod describe;
 pub(crate) mod earlier_batches;
 pub(crate) mod entry;
 pub(crate) mod load;
+mod map;
 pub(crate) mod restored;
 pub(crate) mod snapshot;
 pub(crate) mod table;

@@ -25,6 +25,8 @@ pub(crate) const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 const CACHED_BYTES_MAX: usize = 512 * 1024;
 
 /// For `#[global_allocator]`. Threads without a runtime use the system's allocator for every block.
+///
+/// Its methods are not inline, since the program's own crate is optimised for size.
 #[derive(Debug)]
 pub struct CachingAllocator;
 
@@ -74,19 +76,6 @@ fn layout_of(class: usize) -> Layout {
     unsafe { Layout::from_size_align_unchecked(SMALLEST_BYTES + class * ALIGN_BYTES, ALIGN_BYTES) }
 }
 
-/// Begins to load a free block. The system calls between two requests have usually evicted it from the CPU's cache.
-#[inline]
-fn prefetch(block: *const u8) {
-    #[cfg(target_arch = "x86_64")]
-    // SAFETY: a prefetch accepts any address, and every x86-64 CPU has it.
-    unsafe {
-        use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-        _mm_prefetch::<_MM_HINT_T0>(block.cast());
-    }
-    #[cfg(not(target_arch = "x86_64"))]
-    let _ = block;
-}
-
 impl AllocatorThreadFreeLists {
     #[inline]
     fn pop(&self, class: usize) -> Option<*mut u8> {
@@ -94,7 +83,7 @@ impl AllocatorThreadFreeLists {
         // SAFETY: the list owns the block, and `push` has written an address there.
         let next = unsafe { block.cast::<*mut u8>().read() };
         self.last[class].set(next);
-        prefetch(next);
+        crate::prefetch::line(next);
         self.bytes.update(|bytes| bytes - layout_of(class).size());
         Some(block)
     }
@@ -126,7 +115,6 @@ impl AllocatorThreadFreeLists {
 // SAFETY: a block of a class is at least as large and as aligned as any layout of that class. It is either in
 // one list or in use, and the system's allocator gets it back with the layout that it was allocated with.
 unsafe impl GlobalAlloc for CachingAllocator {
-    #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let class = class_of(layout.size(), layout.align());
         let cached = class.and_then(|class| FREED.with(|freed| freed.pop(class)));
@@ -134,7 +122,6 @@ unsafe impl GlobalAlloc for CachingAllocator {
         cached.unwrap_or_else(|| unsafe { System.alloc(class.map_or(layout, layout_of)) })
     }
 
-    #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         FREED.with(|freed| match class_of(layout.size(), layout.align()) {
             // SAFETY: the caller gives up a block that was allocated for this layout.

@@ -5,10 +5,12 @@
 //! flight holds a `SharedFd`.
 
 use crate::disk::MountedFileSystem;
+use crate::file::CacheState;
+use crate::prefetch;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 #[derive(Clone, Debug)]
 pub(crate) struct SharedFd(Arc<CloseOnDropFd>);
@@ -21,27 +23,37 @@ pub(crate) struct CloseOnDropFd {
     disk: Option<MountedFileSystem>,
     /// The number of calls of [`crate::file::File::truncate_with`] in progress.
     truncations: AtomicU32,
+    /// Of a file that is read. It is here so that a clone of the file changes only one reference count.
+    cache: OnceLock<Box<CacheState>>,
 }
 
 impl SharedFd {
     /// A descriptor whose calls never wait for a disk.
     pub(crate) fn new(fd: OwnedFd) -> Self {
-        let (fd, disk) = (Some(fd), None);
-        Self(Arc::new(CloseOnDropFd {
-            fd,
-            disk,
-            truncations: AtomicU32::new(0),
-        }))
+        Self::of(fd, None)
     }
 
     /// The descriptor of a file.
     pub(crate) fn on_disk(fd: OwnedFd, disk: MountedFileSystem) -> Self {
-        let (fd, disk) = (Some(fd), Some(disk));
+        Self::of(fd, Some(disk))
+    }
+
+    fn of(fd: OwnedFd, disk: Option<MountedFileSystem>) -> Self {
         Self(Arc::new(CloseOnDropFd {
-            fd,
+            fd: Some(fd),
             disk,
             truncations: AtomicU32::new(0),
+            cache: OnceLock::new(),
         }))
+    }
+
+    pub(crate) fn cache(&self) -> &CacheState {
+        self.0.cache.get_or_init(Box::default)
+    }
+
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::shared(&*self.0);
     }
 
     #[inline]

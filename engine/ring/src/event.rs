@@ -3,6 +3,7 @@
 //!
 //! Both are local to their thread; between threads, use a mailbox.
 
+use smallvec::SmallVec;
 use std::cell::{Cell, RefCell};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -19,7 +20,7 @@ pub struct LocalNotify {
     /// Number of notifications, so that a wait can detect a later one.
     count: Cell<u64>,
     remembered: Cell<bool>,
-    waiting: RefCell<Vec<NotifyWaiter>>,
+    waiting: RefCell<SmallVec<[NotifyWaiter; 1]>>,
     next_number: Cell<u64>,
 }
 

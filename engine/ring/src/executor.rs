@@ -130,6 +130,14 @@ impl Runtime {
     /// # Panics
     /// Inside another `block_on` of this thread.
     pub fn block_on<F: Future>(&mut self, future: F) -> F::Output {
+        let mut output = None;
+        let future = pin!(future);
+        self.run(pin!(async { output = Some(future.await) }));
+        output.expect("the future has ended")
+    }
+
+    /// Not generic, so that the loop is optimised with this crate.
+    fn run(&mut self, mut future: Pin<&mut dyn Future<Output = ()>>) {
         assert!(
             CURRENT.get().is_null(),
             "a runtime is already running on this thread"
@@ -138,7 +146,6 @@ impl Runtime {
         let _entered = RuntimeEnterGuard::new(core);
         let waker = AsyncTaskId::main(core.notifier.runtime).waker();
         let mut cx = Context::from_waker(&waker);
-        let mut future = pin!(future);
         core.begin_turn();
         core.main_ready.set(true);
         core.wake_from_outside();
@@ -148,10 +155,8 @@ impl Runtime {
                 allocator::release_cached();
                 release_at = core.now.get() + allocator::RELEASE_INTERVAL;
             }
-            if core.main_ready.take()
-                && let Poll::Ready(output) = future.as_mut().poll(&mut cx)
-            {
-                return output;
+            if core.main_ready.take() && future.as_mut().poll(&mut cx).is_ready() {
+                return;
             }
             core.run_ready(self.turn_time_max);
             if core.wake_end_of_turn() {

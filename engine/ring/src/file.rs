@@ -17,8 +17,8 @@ use std::io;
 use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 pub use crate::file_system::{RingOrInlineWriteMode, prefer_inline_writes};
 pub use crate::write::FileWrite;
@@ -34,11 +34,10 @@ pub struct File {
     pub(crate) write_path: RingOrInlineWriteMode,
     reads_lock: bool,
     gains_by_reserving: bool,
-    cache: Arc<CacheState>,
 }
 
 #[derive(Debug, Default)]
-struct CacheState {
+pub(crate) struct CacheState {
     /// The page cache never contains the file's pages, not even after a read.
     never_cached: AtomicBool,
     /// It has contained some, so those that are missing after a read were evicted.
@@ -67,8 +66,13 @@ impl File {
             write_path: access.write_path,
             reads_lock: access.reads_lock,
             gains_by_reserving: access.gains_by_reserving,
-            cache: Arc::default(),
         }
+    }
+
+    /// See [`crate::prefetch`].
+    #[inline]
+    pub fn prefetch(&self) {
+        self.descriptor.prefetch();
     }
 
     /// The file system that contains the file.
@@ -174,7 +178,7 @@ impl File {
     /// Loads the range into the page cache without blocking the thread. Returns false if the file
     /// is never cached (ZFS, DAX, FUSE without a cache), which is remembered, or is being truncated.
     pub(crate) async fn ensure_cached(&self, position: u64, len: u64) -> io::Result<bool> {
-        let cache = &*self.cache;
+        let cache = self.descriptor.cache();
         if cache.never_cached.load(Ordering::Relaxed) || self.descriptor.is_being_truncated() {
             return Ok(false);
         }
@@ -204,7 +208,7 @@ impl File {
 
     /// Announces a read. If it is not cached, it and what follows it are loaded in the background (`read_ahead`).
     pub fn read_ahead(&self, position: u64, len: u64) {
-        if len < READ_BYTES_MIN || self.cache.never_cached.load(Ordering::Relaxed) {
+        if len < READ_BYTES_MIN || self.descriptor.cache().never_cached.load(Ordering::Relaxed) {
             return;
         }
         // Nothing is missing beyond the end of the file.
@@ -218,7 +222,12 @@ impl File {
             };
             has(range.end) || self.len().is_ok_and(|end| end < range.end && has(end))
         };
-        let mut readers = self.cache.readers.lock().expect("lock poisoned");
+        let mut readers = self
+            .descriptor
+            .cache()
+            .readers
+            .lock()
+            .expect("lock poisoned");
         if let Some(step) = readers.on_read(position..position + len, is_cached) {
             let descriptor = self.descriptor.clone();
             self.disk().start(DiskCallKind::ReadAhead, move || {

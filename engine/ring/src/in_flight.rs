@@ -6,7 +6,9 @@
 
 use crate::buffer::PooledBuffer;
 use crate::descriptor::SharedFd;
+use crate::prefetch;
 use bytes::{Buf, Bytes};
+use smallvec::SmallVec;
 use std::cell::RefCell;
 use std::os::fd::FromRawFd;
 use std::task::Waker;
@@ -30,6 +32,15 @@ pub(crate) enum IoOperationResources {
 }
 
 impl IoOperationResources {
+    fn prefetch(&self) {
+        self.descriptor().prefetch();
+        match self {
+            Self::Buffer(_, buffer) => buffer.prefetch(),
+            Self::Gather(_, gather) => prefetch::value(&**gather),
+            Self::Descriptor(_) | Self::Address(..) | Self::Accept(..) => {}
+        }
+    }
+
     fn descriptor(&self) -> &SharedFd {
         match self {
             Self::Descriptor(descriptor)
@@ -47,12 +58,12 @@ pub(crate) struct RawSocketAddress {
     pub(crate) len: libc::socklen_t,
 }
 
-/// Several buffers for one system call.
+/// Several buffers for one system call. It is always boxed, since the kernel gets the address of its vectors.
 pub(crate) struct VectoredBuffers {
-    pieces: Vec<Bytes>,
+    pieces: SmallVec<[Bytes; 2]>,
     /// Index of the first piece that is not completely written.
     next: usize,
-    vectors: Vec<libc::iovec>,
+    vectors: SmallVec<[libc::iovec; 2]>,
     pub(crate) header: libc::msghdr,
 }
 
@@ -72,8 +83,8 @@ thread_local! {
 impl VectoredBuffers {
     pub(crate) fn new(pieces: Vec<Bytes>) -> Box<Self> {
         Box::new(Self {
-            vectors: Vec::with_capacity(pieces.len().min(VECTORS_MAX)),
-            pieces,
+            vectors: SmallVec::with_capacity(pieces.len().min(VECTORS_MAX)),
+            pieces: pieces.into(),
             next: 0,
             // SAFETY: a msghdr is plain data for which all zeroes means: no name, no vectors.
             header: unsafe { std::mem::zeroed() },
@@ -82,7 +93,7 @@ impl VectoredBuffers {
 
     /// The same in a list that [`Self::recycle`] has kept.
     pub(crate) fn reuse(pieces: impl IntoIterator<Item = Bytes>) -> Box<Self> {
-        let spare = SPARE.with_borrow_mut(Vec::pop);
+        let spare = SPARE.with_borrow_mut(prefetch::pop);
         let mut this = spare.unwrap_or_else(|| Self::new(Vec::new()));
         this.pieces.extend(pieces);
         this
@@ -251,6 +262,7 @@ impl InFlightIoOperations {
             IoOperationPhase::Waiting => {
                 place.phase = IoOperationPhase::Done;
                 place.result = result;
+                place.held.iter().for_each(IoOperationResources::prefetch);
                 let waker = place.waker.take();
                 self.at_kernel -= 1;
                 waker.map_or(IoCompletionAction::Nothing, IoCompletionAction::Wake)

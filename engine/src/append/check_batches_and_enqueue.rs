@@ -204,6 +204,10 @@ impl AppendQueue {
         Some(append)
     }
 
+    pub(crate) fn prefetch(&self) {
+        ring::prefetch::value(self.appends.as_slices().0.as_ptr());
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }

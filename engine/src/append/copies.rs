@@ -18,6 +18,8 @@ pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 const KEPT_BYTES_MAX: usize = 8 << 20;
 /// The number of unused chunks that are not freed at once.
 const SPARE_CHUNKS: usize = 4;
+/// During a longer copy the CPU loads ahead by itself.
+const PREFETCHED_BYTES_MAX: usize = 512;
 
 thread_local! {
     static COPIES: RefCell<Copies> = RefCell::new(Copies::new());
@@ -59,6 +61,12 @@ pub(crate) fn add(parts: [&[u8]; 2]) -> Option<Bytes> {
         let released = &mut copies.released;
         let chunk = copies.current.get_or_insert_with(|| Chunk::reuse(released));
         parts.iter().for_each(|it| chunk.rest.extend_from_slice(it));
+        // The next copy is probably as large, and kept chunks have long left the CPU's cache.
+        let next = chunk.rest.spare_capacity_mut();
+        ring::prefetch::bytes(
+            next.as_ptr().cast(),
+            next.len().min(bytes).min(PREFETCHED_BYTES_MAX),
+        );
         before
     })
 }

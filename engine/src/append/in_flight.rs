@@ -7,6 +7,8 @@ use crate::leader_epochs::LeaderEpochCache;
 use crate::log::Log;
 use crate::segment::active::WrittenBatchMetadata;
 use protocol::ids::{Offset, TimestampMs};
+use ring::prefetch;
+use smallvec::SmallVec;
 use std::cell::RefCell;
 
 /// The number of unused states that a thread keeps: enough for the writes of a busy turn.
@@ -23,8 +25,8 @@ thread_local! {
 #[derive(Debug, Default)]
 pub(crate) struct InFlightWrite {
     /// The result of each append if the write succeeds.
-    pub(crate) outcomes: Vec<CompletedAppend>,
-    pub(crate) batches: Vec<WrittenBatchMetadata>,
+    pub(crate) outcomes: SmallVec<[CompletedAppend; 1]>,
+    pub(crate) batches: SmallVec<[WrittenBatchMetadata; 1]>,
     /// The log end when the write was started.
     pub(crate) first_offset: Offset,
     /// The log end after the write.
@@ -44,7 +46,7 @@ pub(crate) struct InFlightWrite {
 
 impl InFlightWrite {
     pub(crate) fn begin(log_end: Offset, now: TimestampMs) -> Box<Self> {
-        let mut this = SPARE.with_borrow_mut(Vec::pop).unwrap_or_default();
+        let mut this = SPARE.with_borrow_mut(prefetch::pop).unwrap_or_default();
         (this.first_offset, this.next_offset, this.now) = (log_end, log_end, now);
         (this.epochs, this.rolls_to) = (None, None);
         (this.aborted_bytes, this.has_unchecked) = (0, false);
@@ -54,7 +56,7 @@ impl InFlightWrite {
 
     /// Moves the outcomes to `done`.
     pub(super) fn end(mut self: Box<Self>, done: &mut Vec<CompletedAppend>) {
-        done.append(&mut self.outcomes);
+        done.extend(self.outcomes.drain(..));
         self.batches.clear();
         let room = self.batches.capacity().max(self.outcomes.capacity());
         SPARE.with_borrow_mut(|spare| {

@@ -9,10 +9,11 @@ use crate::producers::entry::{
     BATCHES_REMEMBERED, DataBatchForProducerState, ProducerBatchMetadata, ProducerRules,
     ProducerStateEntry, TxnMarkerForProducerState,
 };
+use crate::producers::map::ProducerMap;
 use crate::producers::verification::{BatchToVerify, TransactionVerifications, VerificationGuard};
 use protocol::batch::BatchHeader;
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 
 /// A transaction that has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,9 +28,7 @@ pub(crate) struct CompletedTransaction {
 /// The changes of the write in flight.
 #[derive(Debug, Default)]
 struct StagedProducerChanges {
-    /// Most writes have one producer, which needs no search and no other memory.
-    first: Option<(ProducerId, ProducerStateEntry)>,
-    others: HashMap<ProducerId, ProducerStateEntry>,
+    entries: ProducerMap,
     started: Vec<(Offset, ProducerId)>,
     completed: Vec<CompletedTransaction>,
 }
@@ -37,7 +36,7 @@ struct StagedProducerChanges {
 /// The producers and transactions of one log.
 #[derive(Debug, Default)]
 pub(crate) struct ProducerStateTable {
-    producers: HashMap<ProducerId, ProducerStateEntry>,
+    producers: ProducerMap,
     /// The producers from a snapshot, of which the log may have more batches (`earlier_batches`).
     incomplete: HashSet<ProducerId>,
     /// Open transactions by their first offset.
@@ -79,7 +78,7 @@ impl ProducerStateTable {
 
     /// Adds what the search for `repeated` has found. One that has failed to find it is the producer's last.
     pub(crate) fn add_earlier(&mut self, repeated: &BatchHeader, found: &[ProducerBatchMetadata]) {
-        if let Some(entry) = self.producers.get_mut(&repeated.producer_id) {
+        if let Some(entry) = self.producers.get_mut(repeated.producer_id) {
             entry.remember_earlier(found);
         }
         if self.may_lack(repeated).is_some() {
@@ -94,7 +93,7 @@ impl ProducerStateTable {
         rules: ProducerRules,
     ) -> Result<(), AppendError> {
         let mut entry = self.entry(batch.producer);
-        if rules == ProducerRules::Client && self.staged.entry(batch.producer).is_none() {
+        if rules == ProducerRules::Client && self.staged.entries.get(batch.producer).is_none() {
             self.verifications.check_sequence(batch, &entry)?;
         }
         let had_transaction = entry.transaction_start.is_some();
@@ -104,7 +103,7 @@ impl ProducerStateTable {
                 .started
                 .push((batch.first_offset, batch.producer));
         }
-        self.staged.put(batch.producer, entry);
+        self.staged.entries.insert(batch.producer, entry);
         Ok(())
     }
 
@@ -123,20 +122,17 @@ impl ProducerStateTable {
                 aborted: marker.aborts,
             });
         }
-        self.staged.put(marker.producer, entry);
+        self.staged.entries.insert(marker.producer, entry);
         Ok(())
     }
 
     /// Applies the staged changes after a successful write.
     pub(crate) fn commit(&mut self) {
-        let mut apply = |(producer, entry)| {
-            self.verifications.on_written(producer, &entry);
-            self.producers.insert(producer, entry);
-        };
-        self.staged.first.take().into_iter().for_each(&mut apply);
-        if !self.staged.others.is_empty() {
-            self.staged.others.drain().for_each(apply);
+        for (producer, entry) in self.staged.entries.iter() {
+            self.verifications.on_written(producer, entry);
+            self.producers.insert(producer, *entry);
         }
+        self.staged.entries.clear();
         self.ongoing.extend(self.staged.started.drain(..));
         for completed in self.staged.completed.drain(..) {
             self.ongoing.remove(&completed.first_offset);
@@ -181,8 +177,8 @@ impl ProducerStateTable {
         first_sequence: i32,
         last_sequence: i32,
     ) -> Option<ProducerBatchMetadata> {
-        let staged = self.staged.entry(producer);
-        let entry = staged.or_else(|| self.producers.get(&producer))?;
+        let staged = self.staged.entries.get(producer);
+        let entry = staged.or_else(|| self.producers.get(producer))?;
         entry
             .duplicate_of(epoch, first_sequence, last_sequence)
             .copied()
@@ -211,7 +207,7 @@ impl ProducerStateTable {
         let verified = match origin {
             AppendOrigin::Client | AppendOrigin::GuardedCoordinator(None) => false,
             AppendOrigin::Guarded(guard) | AppendOrigin::GuardedCoordinator(Some(guard)) => {
-                let staged = self.staged.entry(producer);
+                let staged = self.staged.entries.get(producer);
                 self.verifications.is_valid(producer, guard, staged)
             }
             AppendOrigin::VerifiedClient
@@ -251,8 +247,9 @@ impl ProducerStateTable {
     /// Removes producers without recent writes or an open transaction.
     pub(crate) fn expire(&mut self, now: TimestampMs, expiration_ms: i64) {
         self.producers
-            .retain(|_, entry| !is_expired(entry, now, expiration_ms));
-        self.incomplete.retain(|id| self.producers.contains_key(id));
+            .retain(|entry| !is_expired(entry, now, expiration_ms));
+        self.incomplete
+            .retain(|id| self.producers.get(*id).is_some());
         self.verifications.expire(now, expiration_ms);
     }
 
@@ -266,33 +263,17 @@ impl ProducerStateTable {
     }
 
     pub(crate) fn contains(&self, producer: ProducerId) -> bool {
-        self.producers.contains_key(&producer)
+        self.producers.get(producer).is_some()
     }
 
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (ProducerId, &ProducerStateEntry)> {
-        self.producers.iter().map(|(id, entry)| (*id, entry))
+        self.producers.iter()
     }
 
     fn entry(&self, producer: ProducerId) -> ProducerStateEntry {
-        let staged = self.staged.entry(producer);
-        let known = staged.or_else(|| self.producers.get(&producer));
+        let staged = self.staged.entries.get(producer);
+        let known = staged.or_else(|| self.producers.get(producer));
         known.copied().unwrap_or(ProducerStateEntry::UNKNOWN)
-    }
-}
-
-impl StagedProducerChanges {
-    fn entry(&self, producer: ProducerId) -> Option<&ProducerStateEntry> {
-        match self.first.as_ref()? {
-            (first, entry) if *first == producer => Some(entry),
-            _ => self.others.get(&producer),
-        }
-    }
-
-    fn put(&mut self, producer: ProducerId, entry: ProducerStateEntry) {
-        match &self.first {
-            Some((first, _)) if *first != producer => _ = self.others.insert(producer, entry),
-            _ => self.first = Some((producer, entry)),
-        }
     }
 }
 

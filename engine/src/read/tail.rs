@@ -86,6 +86,11 @@ impl Tail {
         }
     }
 
+    pub(crate) fn prefetch(&self) {
+        ring::prefetch::end(self.writes.back());
+        ring::prefetch::end(self.writes.front());
+    }
+
     fn pieces(&self, mut wanted: Range<Position>) -> Option<SmallVec<[Bytes; 1]>> {
         // Most readers want the last write.
         let first = self

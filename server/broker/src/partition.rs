@@ -45,7 +45,7 @@ pub mod watched;
 mod write_appends;
 mod write_failures;
 
-use std::cell::{Cell, Ref, RefCell};
+use std::cell::{Ref, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -187,8 +187,7 @@ pub struct Partition {
     task_ended: LocalNotify,
     /// Notified when the number of waiting appends reaches that in [`Flusher::Lingering`].
     linger_ended: LocalNotify,
-    /// See [`watched`].
-    is_watched: Cell<bool>,
+    watch: RefCell<Option<watched::Watch>>,
 }
 
 struct PartitionState {
@@ -283,7 +282,7 @@ impl Partition {
             log_writer,
             task_ended: LocalNotify::new(),
             linger_ended: LocalNotify::new(),
-            is_watched: Cell::new(false),
+            watch: RefCell::default(),
         })
     }
 
@@ -300,6 +299,15 @@ impl Partition {
         self.on_replica_progress(|leader| {
             leader.require(settings.min_insync_replicas);
         });
+    }
+
+    /// Begins to load all that the next step needs of the partition ([`ring::prefetch`]).
+    pub(crate) fn prefetch(&self, of_log: impl FnOnce(&Log)) {
+        ring::prefetch::shared(self);
+        let state = self.state.borrow();
+        state.log.get().map(of_log);
+        ring::prefetch::value(state.appends.unwritten.as_slices().0.as_ptr());
+        ring::prefetch::end(state.fetches.sessions.first());
     }
 
     /// The log, for reading.

@@ -23,10 +23,9 @@ pub async fn expire_forever(shard: Rc<Shard>) {
         if shard.id == METADATA_SHARD {
             shard.node.first_batches.expire(now);
         }
-        let watched = watched::take();
         let partitions = match number {
             0 => shard.partitions(),
-            _ => Vec::from_iter(watched.iter().filter_map(|key| shard.partition(key))),
+            _ => Vec::from_iter(watched::all().iter().filter_map(|key| shard.partition(key))),
         };
         for partition in partitions {
             partition.expire(now);

@@ -6,6 +6,7 @@
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use engine::log::Log;
 use node::metrics::topics::SessionFetchCounter;
 use protocol::error::ErrorCode;
 
@@ -254,6 +255,7 @@ impl SessionPart {
         attempt: ReadAttempt,
         result: &mut LogReadResult,
     ) -> Result<Option<Box<ColdRead>>, ErrorCode> {
+        partition.prefetch(Log::prefetch_for_read);
         let params = &self.params;
         let cold = params.read(shard, partition, requested, attempt, result);
         let cold = cold.inspect_err(|error| partition.counters.on_read_failed(*error))?;

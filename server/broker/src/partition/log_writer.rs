@@ -10,6 +10,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
+use engine::log::Log;
 use engine::{CompletedAppend, RunningLogWrite};
 use node::clock;
 use ring::event::{LocalNotify, first_of};
@@ -116,6 +117,7 @@ impl InFlight {
                 let Poll::Ready(written) = Pin::new(write).poll(context) else {
                     return true;
                 };
+                partition.prefetch(Log::prefetch_for_finish);
                 partition.end_disk_wait(Kind::Write);
                 partition.finish_write(written);
                 group.writes.pop();

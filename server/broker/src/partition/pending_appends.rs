@@ -27,7 +27,7 @@ pub(super) struct UnacknowledgedAppends {
     counters: Rc<TopicCounters>,
     next_token: u64,
     /// In the order of the log's queue, each with its token there. A follower's have no size.
-    unwritten: VecDeque<(u64, DelayedProduce, Option<ProducedRecordSetSize>)>,
+    pub(super) unwritten: VecDeque<(u64, DelayedProduce, Option<ProducedRecordSetSize>)>,
     /// In the order in which they were written.
     uncommitted: VecDeque<UncommittedAppend>,
     /// `Some` while the appends are those of an ended leadership: when they are rejected at the latest.

@@ -168,6 +168,22 @@ fn run(test: impl AsyncFnOnce(&LogDirectory)) {
 }
 
 #[test]
+fn only_a_partition_that_waits_is_watched() {
+    run(async |directory| {
+        let metadata = metadata(3, ME, &[ME, OTHER]);
+        let partition = open(directory, LogConfig::default(), &metadata);
+        append(&partition, Acks::Leader).error().await;
+        assert_eq!(super::watched::all(), []);
+        let uncommitted = append(&partition, Acks::All);
+        append(&partition, Acks::Leader).error().await;
+        assert!(uncommitted.is_waiting());
+        assert_eq!(super::watched::all(), [partition.key]);
+        drop(partition);
+        assert_eq!(super::watched::all(), []);
+    });
+}
+
+#[test]
 fn producers_and_fetchers_wait_for_followers() {
     run(async |directory| {
         let metadata = metadata(3, ME, &[ME, OTHER]);

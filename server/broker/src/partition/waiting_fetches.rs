@@ -11,7 +11,7 @@ use super::fetch_watcher::FetchWatcher;
 
 #[derive(Default)]
 pub(super) struct WaitingFetches {
-    sessions: Vec<Subscription>,
+    pub(super) sessions: Vec<Subscription>,
     /// They wait for committed records, and are woken by all other changes.
     watchers: Vec<Rc<FetchWatcher>>,
 }

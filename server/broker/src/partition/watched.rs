@@ -3,35 +3,44 @@
 use std::cell::RefCell;
 
 use node::TopicIdPartition;
+use slab::Slab;
 
 use crate::partition::Partition;
 
 thread_local! {
-    static WATCHED: RefCell<Vec<TopicIdPartition>> = const { RefCell::new(Vec::new()) };
+    static WATCHED: RefCell<Slab<TopicIdPartition>> = const { RefCell::new(Slab::new()) };
 }
 
-/// The partitions that were watched since the last call. Each needs [`Partition::watch_if_waiting`] after its check.
-pub fn take() -> Vec<TopicIdPartition> {
-    WATCHED.take()
+/// A partition's place among the watched ones.
+pub(super) struct Watch(usize);
+
+/// The watched partitions. Each needs [`Partition::watch_if_waiting`] after its check.
+pub fn all() -> Vec<TopicIdPartition> {
+    WATCHED.with_borrow(|all| all.iter().map(|(_, key)| *key).collect())
 }
 
 impl Partition {
     /// Called when a write, a flush or a deletion begins. All other deadlines follow from one of these.
     pub(super) fn watch_deadlines(&self) {
-        if !self.is_watched.replace(true) {
-            WATCHED.with_borrow_mut(|all| all.push(self.key));
-        }
+        let add = || Watch(WATCHED.with_borrow_mut(|all| all.insert(self.key)));
+        self.watch.borrow_mut().get_or_insert_with(add);
     }
 
-    /// Includes the partition in the next check if anything waits, or if its writes fail.
+    /// Includes the partition in the next check only if anything waits, or if its writes fail.
     pub fn watch_if_waiting(&self) {
-        self.is_watched.set(false);
         let state = self.state.borrow();
         let is_idle = state.appends.is_empty()
             && state.deletions.is_empty()
             && state.write_failures.is_none();
-        if !is_idle || self.waits_for_disk() {
-            self.watch_deadlines();
+        match is_idle && !self.waits_for_disk() {
+            true => drop(self.watch.take()),
+            false => self.watch_deadlines(),
         }
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        let _ = WATCHED.try_with(|all| all.borrow_mut().remove(self.0));
     }
 }

@@ -67,6 +67,7 @@ impl Partition {
     /// Completes the appends of a write, and continues with those that were queued meanwhile.
     pub(super) fn finish_write(self: &Rc<Self>, written: LogWriteResult) {
         self.complete_or_await_flush(self.take_back(written));
+        self.watch_if_waiting();
         self.write_queued();
     }
 

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use engine::log::Log;
 use node::TopicIdPartition;
 use node::metrics::scalars::ShardCounterKind;
 use protocol::error::ErrorCode;
@@ -41,6 +42,7 @@ impl ReplicaFetcher {
                 };
                 let replica = self.replicas.borrow().get(&key).cloned();
                 if let Some(replica) = replica {
+                    replica.partition.prefetch(Log::prefetch_for_append);
                     self.take_partition(shard, &replica, &received.frame, data);
                 }
             }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use engine::append::AppendOrigin;
+use engine::log::Log;
 use logging::repeated;
 use node::TopicIdPartition;
 use node::metrics::topics::{ProducedRecordSetSize, TopicCounterKind, count_without_topic};
@@ -98,6 +99,7 @@ impl PartitionToAppend {
                 None => ErrorCode::UnknownTopicOrPartition,
             }
         })?;
+        partition.prefetch(Log::prefetch_for_append);
         if params.acks == Acks::All {
             let in_sync = partition.require_in_sync();
             in_sync.map_err(|error| reject(&partition.topic, error))?;
