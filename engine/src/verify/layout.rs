@@ -63,6 +63,8 @@ pub struct Segment {
     pub(crate) is_closed: bool,
     pub(crate) may_be_written: bool,
     pub(crate) is_compacted: bool,
+    /// The log's first compaction has replaced it, and the cleaner's checkpoint did not have the log yet.
+    pub(super) is_newly_cleaned: bool,
     /// The parts of the cleaner's list for its offsets.
     pub(super) sections: Vec<Section>,
     /// Kafka may have removed batches since they were listed.
@@ -198,12 +200,28 @@ impl Partition {
             .zip(nexts)
             .map(|((base, bytes), next)| found.segment(*base, next, *bytes))
             .collect();
+        found.find_first_compaction(&files);
         if let Some(cleaned_to) = found.entry(&found.log_dir.cleaned)
             && !found.has_swap
         {
             listed::assign(path, cleaned_to, &mut found.segments, &mut found.findings)?;
         }
         Ok(found)
+    }
+
+    /// Kafka keeps a replaced segment beside the new one for `file.delete.delay.ms`.
+    fn find_first_compaction(&mut self, files: &[SegmentFileName]) {
+        if self.log_dir.is_clean || self.entry(&self.log_dir.cleaned).is_some() {
+            return;
+        }
+        for file in files {
+            if let (SegmentFileKind::Log, SegmentFileStage::Deleted(_)) = (file.kind, file.stage)
+                && let Ok(at) =
+                    (self.segments).binary_search_by_key(&file.base_offset, |it| it.base)
+            {
+                self.segments[at].is_newly_cleaned = self.segments[at].next.is_some();
+            }
+        }
     }
 
     /// The files as they are now.
@@ -311,6 +329,7 @@ impl Partition {
             is_closed: is_clean || next.is_some() && (!may_run || next < synced),
             may_be_written: may_run && next.is_none(),
             is_compacted: is_internal || self.has_swap || self.entry(&log_dir.cleaned).is_some(),
+            is_newly_cleaned: false,
             sections: Vec::new(),
             may_be_rewritten: false,
         }

@@ -1,7 +1,8 @@
 //! Checks all files of one partition, in one pass over its segments.
 //!
 //! No file says whether a topic is compacted, and a follower has gaps before its own cleaner has run. So gaps are
-//! damage unless the cleaner's checkpoint, a rewritten batch, or a gap among keyed records of a sound segment shows compaction.
+//! damage unless the cleaner's checkpoint, a rewritten batch or segment, or a gap among keyed records of a sound segment
+//! shows compaction.
 //! A segment from the store of tiered storage has the size that was uploaded, so there any gap beside keyed records does.
 
 use super::epochs::{Epochs, Runs};
@@ -160,7 +161,8 @@ impl<'a> Check<'a> {
         self.transactions.begin_segment(segment)?;
         self.report.is_compacted |= segment.is_compacted;
         self.report.end = segment.base;
-        let is_cleaned = segment.is_compacted && segment.base < self.partition.cleaned_to();
+        let is_cleaned = segment.is_newly_cleaned
+            || segment.is_compacted && segment.base < self.partition.cleaned_to();
         let mut reader = Reader::new(segment)?;
         let (mut first, mut found, gaps_before) = (None, 0, self.gaps.len());
         while let Some(event) = reader.read(progress)? {

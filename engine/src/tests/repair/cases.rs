@@ -78,6 +78,21 @@ fn whole_batches_are_missed() {
 }
 
 #[test]
+fn a_first_compaction_in_progress_is_no_damage() {
+    let (test, file) = even_log(2);
+    fs::remove_file(test.directory.with_file_name(CLEAN_SHUTDOWN)).unwrap();
+    fs::write(test.path(2, SegmentFileKind::Log), "").unwrap();
+    let original = fs::read(&file).unwrap();
+    edit(&file, |it| it.truncate(100));
+    for index in [SegmentFileKind::OffsetIndex, SegmentFileKind::TimeIndex] {
+        fs::write(test.path(0, index), "").unwrap();
+    }
+    assert_eq!(lost(&test), [(1, 2)]);
+    fs::write(file.with_extension("log.deleted"), original).unwrap();
+    assert_eq!(lost(&test), []);
+}
+
+#[test]
 fn a_removed_segment_exposes_no_aborted_record() {
     for seed in 0..10 {
         let original = random_log(seed, 50, Policy::Delete);
