@@ -3,7 +3,7 @@
 use chiplog_tests::node::Node;
 use chiplog_tests::state::{SOON, reach};
 use chiplog_tests::tiered::{
-    self, Fault, LATEST_TIERED, Log, Request, SEGMENT_RECORDS, SUFFIXES, Store,
+    self, EARLIEST, Fault, LATEST_TIERED, Log, Request, SEGMENT_RECORDS, SUFFIXES, Store,
 };
 
 const BEFORE_AND_AFTER: [Fault; 2] = [Fault::Stall, Fault::StallResponse];
@@ -147,6 +147,8 @@ fn a_kill_at_each_step_of_expiry_leaves_no_object_and_no_gap() {
         node.start_again();
         let start = expired * SEGMENT_RECORDS;
         store.wait_for_segments("t", start..local_start);
+        // After the last step no object is left whose deletion would show that the node has found the log start.
+        log.wait_for_offset(&node, EARLIEST, start);
         log.assert_starts_at(&node, start);
     }
 }
