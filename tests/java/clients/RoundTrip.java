@@ -25,7 +25,8 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
  * against one broker, once for each codec.
  */
 public final class RoundTrip {
-    private static final long FIRST_TIMESTAMP_MS = 1_700_000_000_000L;
+    // Recent, since retention would delete old records during a slow run.
+    private static final long FIRST_TIMESTAMP_MS = System.currentTimeMillis() - 3_600_000L;
     private static final int RECORDS = 2_000;
 
     private RoundTrip() {}
