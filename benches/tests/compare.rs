@@ -386,11 +386,13 @@ mod long {
             "steady-mixed",
             "keyed",
             "keyed-1000",
+            "keyed-durable",
             "keyed-tls",
             "keyed-lz4",
             "keyed-zstd",
             "cold-read",
             "one-in-flight",
+            "one-in-flight-durable",
             "paced",
             "bulk",
             "steady-replicated",
@@ -404,7 +406,7 @@ mod long {
         for scenario in scenarios {
             let metric = match scenario {
                 "cold-read" | "bulk" => "MB/s",
-                "one-in-flight" => "records/s",
+                "one-in-flight" | "one-in-flight-durable" => "records/s",
                 _ => "p99, ms",
             };
             assert!(

@@ -260,18 +260,29 @@ fn the_bare_broker_serves_every_record_that_retention_has_kept() {
         segment_bytes: 20_000,
         retention_bytes,
     };
-    // All in memory; most in one file; most in several segments; the oldest deleted.
-    for (memory_bytes, retention) in [
-        (1 << 20, None),
-        (30_000, None),
-        (30_000, Some(segments(u64::MAX))),
-        (30_000, Some(segments(40_000))),
+    // All in memory; most in one file; most in several segments; the oldest deleted; the last two with a journal.
+    for (memory_bytes, retention, journal) in [
+        (1 << 20, None, None),
+        (30_000, None, None),
+        (30_000, Some(segments(u64::MAX)), None),
+        (30_000, Some(segments(40_000)), None),
+        (
+            30_000,
+            Some(segments(u64::MAX)),
+            Some(broker::JournalKind::Written),
+        ),
+        (
+            30_000,
+            Some(segments(40_000)),
+            Some(broker::JournalKind::Synced),
+        ),
     ] {
         let dir = tempfile::tempdir().expect("directory");
         let options = broker::Options {
             partitions: PARTITIONS,
             memory_bytes,
             retention,
+            journal,
         };
         let address = filled_bare_broker(dir.path(), options, 5_000);
         let mut admin = BenchAdminClient::connect_to(address).expect("connection");

@@ -55,6 +55,11 @@ impl MinimalBenchServerProcess {
             MinimalBenchServerKind::Broker(options) => {
                 command.arg(format!("--partitions={}", options.partitions));
                 command.arg(format!("--memory-mib={}", options.memory_bytes >> 20));
+                command.args(
+                    options
+                        .journal
+                        .map(|it| format!("--journal={it:?}").to_lowercase()),
+                );
                 options.retention
             }
             MinimalBenchServerKind::Receive(options) => {

@@ -52,6 +52,7 @@ pub struct Report {
     pub seconds: f64,
     /// p99, p99.9 and the maximum.
     pub latencies_ms: [f64; 3],
+    pub p50_ms: f64,
     /// For each second, the longest latency of the records that were due in it.
     pub longest_ms_by_second: Vec<f64>,
 }

@@ -94,6 +94,9 @@ enum BrokerComparisonBenchCommand {
         /// Memory for the newest batches; older ones are sent from the files.
         #[arg(long, default_value_t = floor_process::MEMORY_MIB, value_parser = value_parser!(u16).range(1..4096))]
         memory_mib: u16,
+        /// Respond after one write to a journal, and write the partitions' files later.
+        #[arg(long)]
+        journal: Option<bare_broker::JournalKind>,
         #[command(flatten)]
         retention: RetentionArgs,
     },
@@ -168,10 +171,12 @@ fn run(command: BrokerComparisonBenchCommand) -> Result<()> {
             dir,
             partitions,
             memory_mib,
+            journal,
             retention,
         } => {
             let options = bare_broker::Options {
                 partitions,
+                journal,
                 memory_bytes: usize::from(memory_mib) << 20,
                 retention: retention.retention(),
             };

@@ -72,6 +72,8 @@ pub enum BenchScenario {
     /// With franz-go: keyed over 1,000 partitions.
     #[value(name = "keyed-1000")]
     Keyed1000,
+    /// With franz-go: keyed with flush.messages=1, while segments of 32 MiB roll and retention deletes.
+    KeyedDurable,
     /// With franz-go: keyed over TLS; needs openssl.
     KeyedTls,
     /// With franz-go: keyed, compressed with lz4.
@@ -82,6 +84,8 @@ pub enum BenchScenario {
     ColdRead,
     /// With franz-go: 64 clients with one record in flight each.
     OneInFlight,
+    /// With franz-go: one-in-flight on 48 partitions, with the topic of keyed-durable.
+    OneInFlightDurable,
     /// With franz-go: --rate records/s with a linger of 1 ms.
     Paced,
     /// With franz-go: large batches at the highest rate.
@@ -99,10 +103,12 @@ impl BenchScenario {
     pub const OF_PRODUCTION: &[Self] = &[
         Self::Keyed,
         Self::Keyed1000,
+        Self::KeyedDurable,
         Self::KeyedTls,
         Self::KeyedLz4,
         Self::KeyedZstd,
         Self::OneInFlight,
+        Self::OneInFlightDurable,
         Self::Paced,
         Self::Bulk,
         Self::ColdRead,
@@ -115,6 +121,9 @@ impl BenchScenario {
     /// Those of the table of small batches.
     pub const OF_SMALL_BATCHES: &[Self] =
         &[Self::Keyed, Self::Keyed1000, Self::OneInFlight, Self::Paced];
+
+    /// Those whose topic has `flush.messages=1`.
+    pub const DURABLE: [Self; 2] = [Self::KeyedDurable, Self::OneInFlightDurable];
 
     /// Those that last `--steady-seconds`, while retention deletes.
     pub const STEADY: [Self; 3] = [Self::Steady, Self::SteadyMixed, Self::SteadyReplicated];
@@ -225,11 +234,13 @@ impl BenchScenario {
             Self::SteadyMixed => "steady-mixed",
             Self::Keyed => "keyed",
             Self::Keyed1000 => "keyed-1000",
+            Self::KeyedDurable => "keyed-durable",
             Self::KeyedTls => "keyed-tls",
             Self::KeyedLz4 => "keyed-lz4",
             Self::KeyedZstd => "keyed-zstd",
             Self::ColdRead => "cold-read",
             Self::OneInFlight => "one-in-flight",
+            Self::OneInFlightDurable => "one-in-flight-durable",
             Self::Paced => "paced",
             Self::Bulk => "bulk",
             Self::SteadyReplicated => "steady-replicated",

@@ -8,6 +8,7 @@
 
 mod connection;
 mod fetch;
+mod journal;
 mod produce;
 mod storage;
 mod wire;
@@ -27,6 +28,7 @@ use rustix::io::Errno;
 use crate::floor::segments::MinimalBenchServerRetention;
 use crate::login_burst::raise_file_limit;
 use connection::Connection;
+pub use journal::JournalKind;
 use storage::Storage;
 
 /// The token of the listener; connections have tokens from 0.
@@ -47,6 +49,8 @@ pub struct Options {
     pub memory_bytes: usize,
     /// Without it each partition is one file that only grows.
     pub retention: Option<MinimalBenchServerRetention>,
+    /// Without one each batch is written to its partition's file before its response.
+    pub journal: Option<JournalKind>,
 }
 
 /// Serves producers and consumers, with the files in `dir`, until a request is invalid or a write fails.

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use benches::floor::broker as bare_broker;
+use benches::floor::broker::{self as bare_broker, JournalKind};
 use benches::floor::segments::MinimalBenchServerRetention;
 use generator::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopicWithLeaders};
 use generator::produce::ProduceBenchOptions;
@@ -22,15 +22,16 @@ use crate::load_client::{offset_sum, prepare_topic};
 use crate::options::BrokerComparisonBenchParticipant::Floor;
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::scenario::BenchScenario::{
-    self, Bulk, ColdRead, Keyed, Keyed1000, KeyedLz4, KeyedReplicated, KeyedTls, KeyedZstd,
-    OneInFlight, Paced, Steady, SteadyMixed, SteadyReplicated,
+    self, Bulk, ColdRead, Keyed, Keyed1000, KeyedDurable, KeyedLz4, KeyedReplicated, KeyedTls,
+    KeyedZstd, OneInFlight, OneInFlightDurable, Paced, Steady, SteadyMixed, SteadyReplicated,
 };
 use crate::secured_server::{CIPHER_SUITE, create_certificate};
 use crate::topic_requests::TopicRequests;
 use crate::workloads::{CPU_PER_RECORD, NamedMetrics, PARTITIONS};
 
 const KEYED_PARTITIONS: u32 = 48;
-const STEADY_SEGMENT_BYTES: u64 = 256 << 20;
+/// The sum of `segment.bytes` over the partitions of a topic with retention.
+const ACTIVE_SEGMENTS_BYTES: u64 = PARTITIONS as u64 * (256 << 20);
 /// Three brokers share the machine, so they get this part of a rate.
 const REPLICATED_RATE_DIVISOR: u64 = 4;
 /// Enough for franz-go's largest batch. With more, the bare broker would not read all records from its files.
@@ -181,21 +182,23 @@ impl BenchScenarioRunner<'_> {
         let retained = (self.options.retained_gb * 1e9) as u64;
         let written = load.records.max(load.rate * load.seconds as u64) * load.record_bytes;
         self.settle((written * replicas * 3 / 2).min(2 * retained));
+        let is_durable = BenchScenario::DURABLE.contains(&scenario);
+        let partitions = match scenario {
+            Keyed1000 => 1000,
+            _ if load.keyed || is_durable => KEYED_PARTITIONS,
+            _ => PARTITIONS,
+        };
         let retention = MinimalBenchServerRetention {
-            segment_bytes: STEADY_SEGMENT_BYTES,
-            retention_bytes: retained / u64::from(PARTITIONS) / replicas,
+            segment_bytes: ACTIVE_SEGMENTS_BYTES / u64::from(partitions),
+            retention_bytes: retained / u64::from(partitions) / replicas,
         };
         let run = Run {
             scenario,
             client,
-            partitions: match scenario {
-                Keyed1000 => 1000,
-                _ if load.keyed => KEYED_PARTITIONS,
-                _ => PARTITIONS,
-            },
-            retention: BenchScenario::STEADY
-                .contains(&scenario)
+            partitions,
+            retention: (is_durable || BenchScenario::STEADY.contains(&scenario))
                 .then_some(retention),
+            is_durable,
             load,
         };
         match servers.side {
@@ -218,13 +221,14 @@ impl BenchScenarioRunner<'_> {
                 format!("retention.bytes={}", it.retention_bytes),
             ]
         });
+        let flush = run.is_durable.then(|| "flush.messages=1".to_owned());
         let topic = prepare_topic(&ProduceBenchOptions {
             bootstrap_server: run.load.server.clone(),
             topic: run.load.topic.clone(),
             create_topic: true,
             partitions: run.partitions,
             replication_factor: servers.brokers.len() as _,
-            topic_config: topic_config.collect(),
+            topic_config: topic_config.chain(flush).collect(),
             ..ProduceBenchOptions::default()
         })?;
         // Kafka names leaders before they have their logs, and after an error franz-go waits for up to 5 s.
@@ -259,6 +263,10 @@ impl BenchScenarioRunner<'_> {
             partitions: run.partitions as usize,
             memory_bytes: usize::from(memory_mib) << 20,
             retention: run.retention,
+            journal: match run.is_durable {
+                true => Some(JournalKind::Synced),
+                false => run.load.keyed.then_some(JournalKind::Written),
+            },
         });
         let (dir, placement) = (
             self.dir.join("floor-broker"),
@@ -296,6 +304,7 @@ struct Run<'a> {
     load: Load,
     partitions: u32,
     retention: Option<MinimalBenchServerRetention>,
+    is_durable: bool,
 }
 
 impl Run<'_> {
@@ -324,8 +333,11 @@ impl Run<'_> {
         if self.retention.is_some() {
             let deleted = offset_sum(topic, BenchOffsetSpec::Earliest)? as u64 * load.record_bytes;
             let [_, p99_9, max] = report.latencies_ms;
+            let rate = ("records/s", report.records as f64 / report.seconds);
+            // A load without a fixed rate has that figure already.
+            figures.extend((load.rate > 0).then_some(rate));
+            figures.extend(self.is_durable.then_some(("p50, ms", report.p50_ms)));
             figures.extend([
-                ("records/s", report.records as f64 / report.seconds),
                 ("p99.9, ms", p99_9),
                 ("longest, ms", max),
                 ("GB that retention deleted", deleted as f64 / 1e9),
@@ -364,7 +376,7 @@ fn load(scenario: BenchScenario, options: &BrokerComparisonBenchOptions) -> Load
     match scenario {
         Steady | SteadyMixed => steady,
         SteadyReplicated => replicated(steady),
-        Keyed | Keyed1000 | KeyedTls => keyed,
+        Keyed | Keyed1000 | KeyedDurable | KeyedTls => keyed,
         KeyedReplicated => replicated(keyed),
         KeyedLz4 => Load {
             codec: "lz4",
@@ -380,7 +392,7 @@ fn load(scenario: BenchScenario, options: &BrokerComparisonBenchOptions) -> Load
             linger_ms: 10,
             ..paced
         },
-        OneInFlight => Load {
+        OneInFlight | OneInFlightDurable => Load {
             producers: 64,
             rate: 0,
             record_bytes: 100,

@@ -1,8 +1,10 @@
 //! Where the bare broker keeps batches: the newest in one circular buffer, and all in their partitions' files.
 //!
-//! A batch is copied once, into the buffer. Its write and the responses to consumers take it from there.
+//! A batch is copied once, into the buffer. Its write and the responses to consumers take it from there. With a
+//! `journal`, a partition's file gets its batches later, in one write.
 
 use std::collections::VecDeque;
+use std::io::IoSlice;
 use std::ops::Range;
 use std::path::Path;
 
@@ -10,9 +12,13 @@ use generator::{BenchError, IoErrorContextExt, Result};
 use protocol::batch::BASE_OFFSET_AT;
 
 use super::Options;
+use super::journal::Journal;
 use super::wire::{FileSlice, Responses};
 use super::write_ring::{Write, WriteRing};
 use crate::floor::segments::MinimalBenchServerLog;
+
+/// A partition with this much pending is written before its turn.
+const PENDING_BYTES_MAX: u64 = 256 << 10;
 
 pub struct Storage {
     partitions: Vec<Partition>,
@@ -24,6 +30,7 @@ pub struct Storage {
     batches_appended: u64,
     unwritten: Vec<UnwrittenBatch>,
     ring: WriteRing,
+    journal: Option<Journal>,
 }
 
 /// A batch that `find` has returned, valid until the next write.
@@ -38,6 +45,8 @@ struct Partition {
     /// All batches that retention has kept.
     batches: VecDeque<Batch>,
     log: MinimalBenchServerLog,
+    /// Only the journal has them.
+    pending: Vec<UnwrittenBatch>,
 }
 
 struct Batch {
@@ -64,10 +73,15 @@ impl Storage {
             Ok(Partition {
                 end_offset: 0,
                 batches: VecDeque::new(),
+                pending: Vec::new(),
                 log: MinimalBenchServerLog::create(dir, index, options.retention)?,
             })
         };
+        let journal = options
+            .journal
+            .map(|kind| Journal::create(dir, kind, options.memory_bytes));
         Ok(Self {
+            journal: journal.transpose().context("creating the journal")?,
             partitions: (0..options.partitions).map(create).collect::<Result<_>>()?,
             // Not zeros, so that the page faults happen before the load.
             memory: vec![1; options.memory_bytes],
@@ -88,8 +102,10 @@ impl Storage {
                 return Err(BenchError::Unusable(said));
             }
             // The next lap would overwrite them.
-            self.write_appended()?;
+            self.write_all()?;
             (self.head, self.lap) = (0, self.lap + 1);
+        } else if (self.head..self.head + batch.len()).contains(&(self.memory.len() / 2)) {
+            self.write_all()?;
         }
         let memory = self.head..self.head + batch.len();
         let copy = &mut self.memory[memory.clone()];
@@ -114,8 +130,11 @@ impl Storage {
         Ok(base_offset)
     }
 
-    /// Writes each appended batch to its partition's file, and waits for that.
+    /// Writes each appended batch to the journal or to its partition's file, and waits for that.
     pub fn write_appended(&mut self) -> Result<()> {
+        if self.journal.is_some() {
+            return self.write_journal();
+        }
         let writes = self.unwritten.iter().map(|batch| Write {
             file: self.partitions[batch.partition].log.active(),
             bytes: &self.memory[batch.memory.clone()],
@@ -125,24 +144,76 @@ impl Storage {
             return Err(error).context("writing batches");
         }
         for batch in self.unwritten.drain(..) {
-            let Partition { batches, log, .. } = &mut self.partitions[batch.partition];
-            if log.is_full() {
-                log.roll_and_delete()?;
-                let deleted = batches.partition_point(|it| it.position < log.start_position());
-                batches.drain(..deleted);
+            let state = &mut self.partitions[batch.partition];
+            if state.log.is_full() {
+                state.roll()?;
             }
         }
         Ok(())
     }
 
+    /// Also writes the partitions that are due.
+    fn write_journal(&mut self) -> Result<()> {
+        let (journal, count) = (
+            self.journal.as_mut().expect("it has one"),
+            self.partitions.len(),
+        );
+        if let Some(start) = self.unwritten.first().map(|it| it.memory.start) {
+            let written =
+                journal.write(&mut self.ring, &self.memory[start..self.head], start as u64);
+            written.context("writing the journal")?;
+        }
+        let mut large = Vec::new();
+        for batch in self.unwritten.drain(..) {
+            let state = &mut self.partitions[batch.partition];
+            let bytes = state
+                .pending
+                .first()
+                .map_or(0, |it| batch.position - it.position);
+            large.extend(
+                (bytes >= PENDING_BYTES_MAX || state.log.is_full()).then_some(batch.partition),
+            );
+            state.pending.push(batch);
+        }
+        for number in journal.due(count).chain(large) {
+            let state = &mut self.partitions[number % count];
+            state.write_pending(&mut self.ring, &self.memory)?;
+            if state.log.is_full() {
+                journal
+                    .on_roll(state.log.active())
+                    .context("closing a segment")?;
+                state.roll()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the partitions' files all batches, before the other half of the memory is used again.
+    fn write_all(&mut self) -> Result<()> {
+        self.write_appended()?;
+        let Some(journal) = &mut self.journal else {
+            return Ok(());
+        };
+        for state in &mut self.partitions {
+            state.write_pending(&mut self.ring, &self.memory)?;
+        }
+        let active = self.partitions.iter().map(|it| it.log.active());
+        journal.begin_checkpoint(active).context("syncing segments")
+    }
+
     /// Adds `first` and the batches after it to a response, up to `bytes_max` unless `first` alone is larger.
     pub fn read(&mut self, first: FoundBatch, bytes_max: usize, out: &mut Responses) -> Result<()> {
-        let Partition { batches, log, .. } = &mut self.partitions[first.partition];
+        let start = &self.partitions[first.partition].batches[first.index];
+        let is_in_memory =
+            start.lap == self.lap || (start.lap + 1 == self.lap && start.at as usize >= self.head);
+        let state = &mut self.partitions[first.partition];
+        if !is_in_memory {
+            state.write_pending(&mut self.ring, &self.memory)?;
+        }
+        let Partition { batches, log, .. } = state;
         let (start, batches) = (&batches[first.index], batches.range(first.index..));
         let end = |batch: &Batch| batch.position + u64::from(batch.bytes);
         let limit = end(start).max(start.position + bytes_max as u64);
-        let is_in_memory =
-            start.lap == self.lap || (start.lap + 1 == self.lap && start.at as usize >= self.head);
         if is_in_memory {
             for batch in batches.take_while(|it| end(it) <= limit) {
                 out.put(&self.memory[batch.at as usize..][..batch.bytes as usize]);
@@ -193,5 +264,28 @@ impl Storage {
     /// The number of batches since the start, in all partitions.
     pub fn batches_appended(&self) -> u64 {
         self.batches_appended
+    }
+}
+
+impl Partition {
+    fn write_pending(&mut self, ring: &mut WriteRing, memory: &[u8]) -> Result<()> {
+        let Some(position) = self.pending.first().map(|it| it.position) else {
+            return Ok(());
+        };
+        let slices = Vec::from_iter(
+            self.pending
+                .drain(..)
+                .map(|it| IoSlice::new(&memory[it.memory])),
+        );
+        (ring.write_vectored(self.log.active(), &slices, position)).context("writing batches")
+    }
+
+    fn roll(&mut self) -> Result<()> {
+        self.log.roll_and_delete()?;
+        let deleted = self
+            .batches
+            .partition_point(|it| it.position < self.log.start_position());
+        self.batches.drain(..deleted);
+        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! Writes to files through io_uring with one submission, and waits until the kernel has completed all writes.
 
 use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, IoSlice};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 
@@ -9,6 +9,8 @@ use io_uring::{IoUring, opcode, types};
 
 /// More writes take several submissions.
 const ENTRIES: u32 = 4096;
+/// The kernel's limit for one write.
+const SLICES_MAX: usize = 1024;
 
 /// `None` where the system has no io_uring. Each write is then a system call.
 pub struct WriteRing(Option<IoUring>);
@@ -22,6 +24,33 @@ pub struct Write<'a> {
 impl WriteRing {
     pub fn new() -> Self {
         Self(IoUring::new(ENTRIES).ok())
+    }
+
+    /// Writes `slices` one after another, from `position` on. A short write is an error.
+    pub fn write_vectored(
+        &mut self,
+        file: &File,
+        slices: &[IoSlice<'_>],
+        mut position: u64,
+    ) -> io::Result<()> {
+        for slices in slices.chunks(SLICES_MAX) {
+            let length: usize = slices.iter().map(|it| it.len()).sum();
+            if let Some(ring) = &mut self.0 {
+                let entry = opcode::Writev::new(
+                    types::Fd(file.as_raw_fd()),
+                    slices.as_ptr().cast(),
+                    slices.len() as u32,
+                );
+                let entry = entry.offset(position).build().user_data(length as u64);
+                // SAFETY: `IoSlice` has the layout of `iovec`. The file and the slices outlast `complete`.
+                unsafe { ring.submission().push(&entry) }.expect("the queue was empty");
+                complete(ring, 1)?;
+            } else if rustix::io::pwritev(file, slices, position)? < length {
+                return Err(ErrorKind::WriteZero.into());
+            }
+            position += length as u64;
+        }
+        Ok(())
     }
 
     /// A short write is an error.

@@ -124,6 +124,7 @@ func main() {
 		"records_consumed":     consumed.Load(),
 		"seconds":              time.Since(measured.begin).Seconds(),
 		"latencies_ms":         []float64{measured.quantileMs(0.99), measured.quantileMs(0.999), measured.quantileMs(1)},
+		"p50_ms":               measured.quantileMs(0.5),
 		"longest_ms_by_second": measured.bySecond,
 	}))
 }
