@@ -5,7 +5,8 @@
 //! Step by step: `check_batches_and_enqueue` checks the batches and queues them; `validate_and_convert` checks or converts
 //! their records first, if that is necessary, with `record_rules` and `up_conversion`; `assign_offsets_and_plan_write`
 //! sets offsets, leader epochs and times for all that is queued, and plans one write, with
-//! `write_buffers`, `copies` and `roll`; `write` and `index_writes` write to the files; `finish` updates the log from what is `in_flight`, and returns the
+//! `write_buffers`, `copies` and `roll`; `route` chooses between a journal and the segment; `write`, its rarer `steps` and
+//! `index_writes` write to the files; `finish` updates the log from what is `in_flight`, and returns the
 //! results. `flush` makes the result durable, and `blocking` does all steps at once.
 //!
 //! Work that needs the device is kept apart from the appends: ahead of them `zeroes`, and `reserve_blocks` for the
@@ -23,6 +24,8 @@ pub(crate) mod next_segment;
 pub(crate) mod record_rules;
 pub(crate) mod reserve_blocks;
 pub(crate) mod roll;
+pub(crate) mod route;
+pub(crate) mod steps;
 pub(crate) mod up_conversion;
 pub(crate) mod validate_and_convert;
 pub(crate) mod write;

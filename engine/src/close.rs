@@ -34,6 +34,7 @@ impl Log {
     /// If a write or a flush is in flight.
     pub fn close(mut self) -> io::Result<ClosedLogCheckpoint> {
         self.check_idle()?;
+        self.journaling.detach()?;
         if self.epochs_dirty || self.has_trimmed_epochs {
             self.store_epochs()?;
         }

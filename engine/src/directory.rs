@@ -145,8 +145,16 @@ fn holder(pid: Option<i32>) -> String {
 }
 
 impl LogDirectory {
-    /// Creates the directory if it does not exist, and locks it.
+    /// Creates the directory if it does not exist, locks it, and replays its journals.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, LogDirectoryError> {
+        Self::open_among(path, &[])
+    }
+
+    /// The replay also finds partitions that were moved by hand within `all` log directories. None of their logs may be open.
+    pub fn open_among(
+        path: impl Into<PathBuf>,
+        all: &[PathBuf],
+    ) -> Result<Self, LogDirectoryError> {
         let path = path.into();
         let io = |source| LogDirectoryError::Io {
             path: path.clone(),
@@ -161,11 +169,12 @@ impl LogDirectory {
             LogDirectoryLockError::Io(source) => io(source),
         })?;
         let identity = MetaProperties::read(&path).map_err(io)?;
-        let marker = shutdown_marker::read(&path.join(CLEAN_SHUTDOWN));
-        let (clean, clean_shutdown_epoch) = marker.map_err(io)?;
-        if !clean && space::DiskSpace::of(&path).is_ok_and(|space| space.is_short()) {
+        let read_marker = || shutdown_marker::read(&path.join(CLEAN_SHUTDOWN)).map_err(io);
+        if !read_marker()?.0 && space::DiskSpace::of(&path).is_ok_and(|space| space.is_short()) {
             crate::append::reserve_blocks::release_all(&path);
         }
+        crate::journal::replay::replay_at_start(&path, all).map_err(io)?;
+        let (clean, clean_shutdown_epoch) = read_marker()?;
         Ok(Self {
             identity: Mutex::new(identity),
             clean,
@@ -356,7 +365,7 @@ impl LogDirectory {
         let begun = self.create_files(&path, partition, topic_id, config, now);
         if begun.is_err() {
             // Would block the next attempt; it contains no records.
-            remove_unfinished(&path);
+            partition_files::remove_unfinished(&path);
         }
         begun
     }
@@ -486,13 +495,5 @@ impl LogDirectory {
         disk::sync_file_system(&disk::open_to_read(&self.path)?)?;
         let text = format!("{{\"version\":0,\"brokerEpoch\":{broker_epoch}}}");
         atomic_file::replace(&self.path.join(CLEAN_SHUTDOWN), text.as_bytes())
-    }
-}
-
-/// Removes a log that could not be created, even if no descriptor is left to list its directory.
-fn remove_unfinished(path: &Path) {
-    if disk::remove_tree(path).is_err() {
-        let _ = atomic_file::remove(&path.join(partition_files::METADATA));
-        let _ = disk::remove_directory(path);
     }
 }

@@ -21,7 +21,9 @@ mod syncs;
 
 pub(crate) use repairs::{copy_access, exchange, hard_link, open_uncached};
 pub(crate) use ring_write::{RingWrite, write_in_ring};
-pub(crate) use syncs::{sync_all, sync_data, sync_data_in_ring, sync_file_system};
+pub(crate) use syncs::{
+    open_for_synced_writes, sync_all, sync_data, sync_data_in_ring, sync_file_system,
+};
 
 use crate::disk::error::{DiskError, path_of};
 use crate::disk::reserves::retry;
@@ -29,7 +31,7 @@ use ring::MappedFile;
 use ring::buffer::PooledBuffer;
 use rustix::fs::{AtFlags, CWD, FallocateFlags, Mode, OFlags};
 use std::fs::{DirEntry, File, Metadata, OpenOptions};
-use std::io;
+use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -294,6 +296,32 @@ pub(crate) fn write_at(file: &File, bytes: &[u8], position: u64) -> io::Result<(
         file.write_all_at(bytes, position)
             .map_err(DiskError::of("write", file))
     })
+}
+
+/// Writes all of `slices` consecutively, starting at a position.
+#[track_caller]
+pub(crate) fn write_vectored_at(
+    file: impl AsFd,
+    mut slices: &mut [IoSlice<'_>],
+    mut position: u64,
+) -> io::Result<()> {
+    #[cfg(test)]
+    fault::before_slices(Location::caller(), &file, slices, position)
+        .map_err(DiskError::of("write", &file))?;
+    // Removes empty slices.
+    IoSlice::advance_slices(&mut slices, 0);
+    while !slices.is_empty() {
+        let bytes = retry(|| {
+            match rustix::io::retry_on_intr(|| rustix::io::pwritev(&file, slices, position)) {
+                Ok(0) => Err(io::ErrorKind::WriteZero.into()),
+                written => written.map_err(io::Error::from),
+            }
+            .map_err(DiskError::of("write", &file))
+        })?;
+        IoSlice::advance_slices(&mut slices, bytes);
+        position += bytes as u64;
+    }
+    Ok(())
 }
 
 /// Like [`write_at`], for copies of segments, which would use up the disk's reserve.

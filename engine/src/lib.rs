@@ -1,7 +1,7 @@
 //! One partition's log on disk, byte for byte compatible with Apache Kafka 3.9: segments, indexes,
 //! leader epochs, producer states, recovery, and log directories.
 //!
-//! Knows nothing of the network, of replicas or of other partitions. A [`log::Log`] belongs to one
+//! Knows nothing of the network or of replicas. A [`log::Log`] belongs to one
 //! core. Operations on files are either plans that own what they need (`PlannedLogWrite`, `LogRead`, `PlannedLogFlush`,
 //! `ReadyOrPendingOffsetLookup`) and run on the core's ring, or blocking functions, named or documented as such,
 //! for start-up and `ring::offload`.
@@ -9,9 +9,10 @@
 //! - An append: `append` (types) → `append/check_batches_and_enqueue` (first checks) → `append/validate_and_convert` (only if
 //!   records must be checked or encoded again) → `append/assign_offsets_and_plan_write` (sequence numbers, offsets,
 //!   one write of everything queued) → `append/write` (and `roll`) → `append/finish`.
+//! - Small appends of many logs: `append/route` → `journal`.
 //! - A read: `read/tail`, or `read` → `read/recent_batches`, or an index (`index/active`, `index/mapped`) and
 //!   `read/search` → `read/log_slice`.
-//! - A start: `directory` → `open/load` → `open/leftover_files`, `select_segments_to_recover`, `recover_one_segment`,
+//! - A start: `directory` → `journal/replay` → `open/load` → `open/leftover_files`, `select_segments_to_recover`, `recover_one_segment`,
 //!   `producers/load`.
 //! - A move into another log directory: `move_log/future_log` (the copy) → `move_log/exchange`
 //!   (replaces the log).
@@ -26,6 +27,7 @@ pub mod directory;
 mod disk;
 mod index;
 pub mod index_bytes;
+pub mod journal;
 mod leader_epochs;
 pub mod log;
 pub mod metadata_log_files;

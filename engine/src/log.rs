@@ -11,6 +11,7 @@
 use crate::append::check_batches_and_enqueue::{AppendCheckOutcome, AppendQueue, QueuedAppend};
 use crate::append::in_flight::InFlightWrite;
 use crate::append::next_segment::NextSegment;
+use crate::append::route::Journaling;
 use crate::append::write_rate::WriteRate;
 use crate::append::{AppendError, AppendRequest};
 use crate::compact::CleanerCheckpointAndFailedFlag;
@@ -60,6 +61,8 @@ pub struct Log {
     pub(crate) snapshots: ProducerSnapshotFileOffsets,
     pub(crate) queue: AppendQueue,
     pub(crate) in_flight: Option<Box<InFlightWrite>>,
+    pub(crate) journaling: Journaling,
+    pub(crate) has_lost_journal: bool,
     pub(crate) write_rate: WriteRate,
     pub(crate) next_segment: Option<NextSegment>,
     pub(crate) flush: UnflushedLogFiles,
@@ -132,7 +135,10 @@ impl Log {
         prefetch::value(&*self.config);
         self.queue.prefetch();
         prefetch::end(self.epochs.entries().last());
-        active.file.shared().prefetch();
+        match self.journaling.attachment() {
+            Some(attachment) => prefetch::shared(&**attachment),
+            None => active.file.shared().prefetch(),
+        }
         active.file.tail().prefetch();
     }
 
@@ -278,7 +284,7 @@ impl Log {
         self.log_end
     }
 
-    /// All records below this offset are durable.
+    /// All records below this offset are durable, in their segments or in a journal.
     pub fn recovery_point(&self) -> Offset {
         self.recovery_point
     }
@@ -315,6 +321,11 @@ impl Log {
     #[cfg(test)]
     pub(crate) fn queued_bytes(&self) -> usize {
         self.queue.bytes()
+    }
+
+    /// Whether it was opened without records that a damaged or missing journal may have had.
+    pub fn has_lost_journal(&self) -> bool {
+        self.has_lost_journal
     }
 
     /// Whether appends wait for a write.

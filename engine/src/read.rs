@@ -10,6 +10,7 @@ pub(crate) mod batch_walk;
 pub(crate) mod cursors;
 pub(crate) mod log_slice;
 pub(crate) mod offset_lookup;
+mod pending;
 pub(crate) mod recent_batches;
 mod search;
 pub(crate) mod segment_offsets;
@@ -20,6 +21,7 @@ use crate::disk;
 use crate::index::entry::{IndexedPositionWithOffsetBounds, floor, relative_to_search};
 use crate::index::mapped::MappedIndex;
 use crate::index::repair;
+use crate::journal::attachment::Attachment;
 use crate::log::Log;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation};
 use crate::read::cursors::Cursors;
@@ -118,6 +120,7 @@ struct ActiveSegmentReadView {
     base_offset: Offset,
     file: File,
     end: Position,
+    unwritten: Option<Arc<Attachment>>,
     offset_index: PathBuf,
     index_in_file: Arc<MappedIndex>,
     index_damaged: Arc<AtomicBool>,
@@ -183,7 +186,7 @@ impl Log {
 
     fn read_recent(&self, from: &LogReadRange) -> Option<LogSlice> {
         let found = self.find_recent(from)?;
-        Some(LogSlice {
+        self.is_in_file(found.bytes.end).then(|| LogSlice {
             file: self.segments.active.file.shared().clone(),
             position: found.bytes.start.0.into(),
             len: found.bytes.end - found.bytes.start,
@@ -230,6 +233,7 @@ impl Log {
                 end: segment.end,
                 boundary: segment.boundary_before(reach),
             },
+            None if !self.is_in_file(reach) => return None,
             None => SegmentReadView {
                 base: self.segments.active.base_offset,
                 next_base,
@@ -263,6 +267,7 @@ impl Log {
                 base_offset: active.base_offset,
                 file: active.file.shared().clone(),
                 end: active.file.end(),
+                unwritten: self.journaling.unwritten(),
                 offset_index: file_name::path(&self.directory, active.base_offset, OffsetIndex),
                 index_in_file: active.index_in_file.clone(),
                 index_damaged: active.index_damaged.clone(),
@@ -287,9 +292,12 @@ impl LogRead {
 
 impl PendingLogRead {
     /// Searches the file.
-    pub async fn run(self) -> io::Result<LogSlice> {
-        let from = &self.from;
+    pub async fn run(mut self) -> io::Result<LogSlice> {
         for at in self.at..=self.sealed.len() {
+            if at == self.sealed.len() {
+                self.exclude_pending().await?;
+            }
+            let from = &self.from;
             let view = self.view(at).await?;
             let limit = self.limit(at, &view).await?;
             let Some(first) = self.find_in(at, &view, from.offset).await? else {

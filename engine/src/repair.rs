@@ -15,6 +15,7 @@ mod staging;
 
 pub use markers::{Decision, Outcome};
 pub use source::Uploaded;
+pub(crate) use staging::Lock;
 
 use crate::TopicPartition;
 use crate::directory::METADATA_TOPIC;
@@ -25,7 +26,7 @@ use crate::verify::{Kind, Partition, Progress, Report, verify};
 use merge::{Item, Merge};
 use protocol::ids::{LeaderEpoch, Offset, Uuid};
 use source::{Origin, Source};
-use staging::{Lock, Staging};
+use staging::Staging;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -54,8 +55,14 @@ pub struct Plan {
 impl Plan {
     /// Fails if the directory is in use, or if `replica` has another history.
     pub fn new(path: &Path, replica: Option<&Path>, progress: Progress<'_>) -> io::Result<Self> {
-        let lock = Lock::take(&Partition::at(path)?)?;
+        let lock = Lock::take(&Partition::at(path)?.log_dir.path, path)?;
         let partition = Partition::at(path)?;
+        if partition.marker.is_some() && partition.log_dir.is_formatted {
+            return Err(refusal(
+                path,
+                "its last records may be only in a journal. Run `chiplog segments replay` on its log directory first",
+            ));
+        }
         if partition.has_swap {
             return Err(refusal(
                 path,

@@ -59,6 +59,8 @@ struct ActiveSegmentRetentionView {
     max_timestamp: TimestampMs,
     path: PathBuf,
     file: File,
+    has_journal: bool,
+    has_pending: bool,
     record_times: Arc<RecordTimes>,
 }
 
@@ -117,6 +119,8 @@ impl Log {
                 max_timestamp: active.rule.max_timestamp().0,
                 path: file_name::path(&self.directory, active.base_offset, SegmentFileKind::Log),
                 file: active.file.shared().clone(),
+                has_journal: self.journaling.attachment().is_some(),
+                has_pending: self.journaling.unwritten().is_some(),
                 record_times: active.record_times.clone(),
             },
             log_start: self.log_start,
@@ -309,9 +313,15 @@ impl PlannedLogRetentionCheck {
             return segment.has_since_blocking(since);
         }
         let active = &self.active;
+        if active.has_pending {
+            return Ok(true);
+        }
         let (file, modified) = (|| Ok(active.file.clone()), || modified(&active.path));
-        let times = (active.record_times).examine(file, modified, since, Purpose::Deletion)?;
-        Ok(times.largest() >= since)
+        match (active.record_times).examine(file, modified, since, Purpose::Deletion) {
+            // Batches have become pending since the plan. The segments before it must still be deleted.
+            Err(_) if active.has_journal => Ok(true),
+            times => Ok(times?.largest() >= since),
+        }
     }
 
     /// Warns once that a future timestamp prevents deletion by age.

@@ -80,6 +80,7 @@ impl Log {
         from: Offset,
         directory: &Path,
     ) -> io::Result<()> {
+        self.journaling.write_pending()?;
         let path = file_name::path(&self.directory, base, SegmentFileKind::Log);
         let file = disk::open_to_read(&path)?;
         let walk = BatchHeaderWalk::new(Position::ZERO, end);

@@ -9,6 +9,7 @@ mod damage;
 mod directory;
 mod edited_files;
 mod faults;
+mod journal;
 mod kraft_directory;
 mod model;
 mod move_log;

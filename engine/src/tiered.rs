@@ -97,6 +97,7 @@ impl Log {
 
     /// The header of the last local batch, to compare the log with the store. Blocking, and reads all headers of a segment.
     pub fn last_batch_blocking(&self) -> io::Result<Option<BatchHeader>> {
+        self.journaling.write_pending()?;
         let (active, mut last) = (&self.segments.active.file, None);
         let (file, end) = match self.segments.sealed.last() {
             Some(segment) if active.end() == Position::ZERO => {

@@ -124,6 +124,7 @@ impl Log {
         target: Offset,
         now: TimestampMs,
     ) -> io::Result<Vec<DelayedFileRemoval>> {
+        self.leave_journal()?;
         let active = &self.segments.active;
         FinalIndexEntries::of(active).store_blocking(&self.directory)?;
         let at = self.segments.floor(target);
@@ -168,6 +169,7 @@ impl Log {
         start: Offset,
         now: TimestampMs,
     ) -> io::Result<Vec<DelayedFileRemoval>> {
+        self.leave_journal()?;
         self.segments.discard_from(0);
         self.snapshots.list_again(&self.directory)?;
         (self.tiered_end, self.is_start_guessed) = (None, false);
@@ -193,6 +195,15 @@ impl Log {
         self.recovery_point = start;
         atomic_file::sync_directory(&self.directory)?;
         Ok(self.removal_of(removed))
+    }
+
+    /// Afterwards no replay writes to any of the segments, even after a power loss.
+    fn leave_journal(&mut self) -> io::Result<()> {
+        self.journaling.detach()?;
+        match self.health.journals.are_on() {
+            true => atomic_file::sync_directory(&self.directory),
+            false => Ok(()),
+        }
     }
 
     fn removal_of(&self, files: Vec<PathBuf>) -> Vec<DelayedFileRemoval> {

@@ -140,6 +140,7 @@ async fn stop_shard(shard: &Rc<Shard>) -> CloseLogsResult {
     for (checkpoint, closed) in closing.collect::<Vec<_>>() {
         stopped_logs.add(shard, checkpoint, closed.await);
     }
+    shard.log_writer.journals.stop().await;
     stopped_logs
 }
 

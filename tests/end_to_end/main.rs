@@ -33,6 +33,7 @@ mod hostile_input;
 mod idempotence;
 mod isolation;
 mod java_clients;
+mod journal;
 mod kernel_interfaces;
 mod large_listings;
 mod librdkafka;

@@ -1,4 +1,4 @@
-//! Fills the disk of a node with a file, as another program would. The disk must have at most 256 MiB.
+//! Fills the disk of a node with a file, as another program would.
 
 use std::fs::File;
 use std::path::Path;
@@ -12,7 +12,8 @@ use crate::node::Node;
 pub struct Ballast(File);
 
 impl Ballast {
-    /// Returns when the node takes no records in this log directory. It has 3 MiB for groups and transactions then.
+    /// Returns when the node takes no records in this log directory. A disk of up to 256 MiB has 3 MiB for
+    /// groups and transactions then.
     pub fn fill(node: &Node, directory: &Path) -> Ballast {
         let ballast = Ballast(File::create(directory.join("ballast")).expect("writable"));
         ballast.leave(1 << 20);

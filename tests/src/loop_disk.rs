@@ -1,4 +1,4 @@
-//! A file system of its own that a test can freeze, on a loop device. Needs root.
+//! A file system of its own that a test can freeze or shut down, on a loop device. Needs root.
 //!
 //! A shell mounts it and takes commands. When the test ends in any way, the shell's input ends, and it thaws and
 //! unmounts the file system.
@@ -10,6 +10,8 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use tempfile::TempDir;
 
+use crate::state::{SOON, reach};
+
 const SCRIPT: &str = r#"
 trap '' INT TERM HUP PIPE
 PATH=$PATH:/usr/sbin:/sbin
@@ -17,7 +19,7 @@ cd "$1" && truncate -s "$3" image && "mkfs.$2" -q image > /dev/null && mkdir dis
 echo done
 mount -o loop image disk || exit
 echo done
-while read -r option; do fsfreeze "$option" disk && echo done || break; done
+while read -r command; do eval "$command" >&2 && echo done || echo failed; done
 fsfreeze --unfreeze disk 2> /dev/null
 umount --lazy disk
 "#;
@@ -88,13 +90,35 @@ impl LoopDisk {
 
     /// Blocks all changes of the file system, as a snapshot does.
     pub fn freeze(&mut self) -> FreezeGuard<'_> {
-        assert!(self.fsfreeze("--freeze"), "the file system can be frozen");
+        assert!(
+            self.run("fsfreeze --freeze disk"),
+            "the file system can be frozen"
+        );
         FreezeGuard(self)
     }
 
-    fn fsfreeze(&mut self, option: &str) -> bool {
+    /// Stops the file system without writing its journal or the page cache, as a power loss does.
+    pub fn lose_power(&mut self) {
+        assert!(
+            self.run("xfs_io -x -c shutdown disk"),
+            "the file system can be shut down"
+        );
+    }
+
+    /// Mounts it again, once the kernel has closed the files of its killed users.
+    pub fn mount_again(&mut self) {
+        reach("an unused file system", SOON, || {
+            self.run("umount --quiet disk 2> /dev/null").then_some(())
+        });
+        assert!(
+            self.run("mount -o loop image disk"),
+            "the file system recovers"
+        );
+    }
+
+    fn run(&mut self, command: &str) -> bool {
         let input = self.shell.stdin.as_mut().expect("a pipe");
-        writeln!(input, "{option}").is_ok() && self.is_done()
+        writeln!(input, "{command}").is_ok() && self.is_done()
     }
 
     fn is_done(&mut self) -> bool {
@@ -106,7 +130,7 @@ impl LoopDisk {
 impl Drop for FreezeGuard<'_> {
     fn drop(&mut self) {
         // After a failure the shell tries again as it ends.
-        self.0.fsfreeze("--unfreeze");
+        self.0.run("fsfreeze --unfreeze disk");
     }
 }
 

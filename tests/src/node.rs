@@ -177,9 +177,14 @@ impl Node {
 
     /// Starts another broker with the same port and directory.
     pub fn start_again_as(&mut self, target: Target) {
+        self.select(target);
+        self.start_again();
+    }
+
+    /// Selects another broker for the next start.
+    pub fn select(&mut self, target: Target) {
         self.target = target;
         target.prepare(&self.location(), &self.setup);
-        self.start_again();
     }
 
     /// Creates `topic`, and waits until all partitions can be read.

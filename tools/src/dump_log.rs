@@ -250,6 +250,14 @@ fn dump_files(
         done = done.saturating_add(size);
         let path = as_java_prints(name);
         let extension = path.extension().and_then(|suffix| suffix.to_str());
+        if extension == Some("log") && engine::journal::may_lack_batches(&path) {
+            writeln!(
+                errors,
+                "NOTE The last records of {} may be only in a journal. A running node adds them within a second; \
+                 for a stopped one, run `chiplog segments replay`.",
+                path.display()
+            )?;
+        }
         if options.read_past_damage
             && !matches!(
                 extension,

@@ -1,8 +1,9 @@
-//! `chiplog segments`: verifies, compares and repairs the files of logs. Kafka has no such tool.
+//! `chiplog segments`: verifies, compares and repairs the files of logs, and replays journals. Kafka has no such tool.
 
 mod compare;
 mod remote_copies;
 mod repair;
+mod replay;
 mod verify;
 
 use std::io::{self, Write};
@@ -21,6 +22,8 @@ pub enum Command {
     Compare(compare::Options),
     /// Print how a partition of a stopped broker would be repaired, and with --execute repair it.
     Repair(repair::Options),
+    /// Copy the records in the journals of a stopped node into their segments. Exits with 2 if some are lost.
+    Replay(replay::Options),
 }
 
 /// The exit code.
@@ -37,6 +40,7 @@ pub fn run(command: &Command) -> ExitCode {
         Command::Verify(options) => verify::run(options, out),
         Command::Compare(options) => compare::run(options, out),
         Command::Repair(options) => repair::run(options, out),
+        Command::Replay(options) => replay::run(options, out),
     };
     ExitCode::from(status.unwrap_or_else(|error| {
         if error.kind() != io::ErrorKind::BrokenPipe {

@@ -23,6 +23,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub use crate::file_system::{RingOrInlineWriteMode, prefer_inline_writes};
 pub use crate::write::FileWrite;
 
+/// The flag for opening a file whose writes include an `fdatasync`. That of rustix is `O_SYNC`, which also syncs its times.
+pub const O_DSYNC: i32 = libc::O_DSYNC;
+
 /// Bytes per read in [`File::load_into_cache`], and number of concurrent reads.
 const LOAD_BYTES: u64 = 256 << 10;
 const LOADS_MAX: usize = 4;

@@ -16,6 +16,8 @@ use crate::config::MessageTimestampType;
 use crate::disk::reserves::{Priority, space};
 use crate::index::entry::relative;
 use crate::index::indexing_rule::SegmentIndexer;
+use crate::journal::Journals;
+use crate::journal::writer::Journal;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::Log;
 use crate::producers::entry::{
@@ -24,6 +26,7 @@ use crate::producers::entry::{
 use crate::segment::active::{SegmentRollAgeState, WrittenBatchMetadata};
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
+use std::rc::Rc;
 
 /// The write under construction.
 struct LogWriteBuilder<'a> {
@@ -50,6 +53,25 @@ impl Log {
     /// The caller must run the write and pass it to [`Log::finish_write`], even if it writes
     /// nothing: that call also returns the rejected appends.
     pub fn start_write(&mut self, now: TimestampMs) -> Option<PlannedLogWrite> {
+        self.plan_write(now, None)
+    }
+
+    /// Like [`Log::start_write`], through one of the shard's journals if that takes less time.
+    pub fn start_write_with(
+        &mut self,
+        journals: &Journals,
+        now: TimestampMs,
+    ) -> Option<PlannedLogWrite> {
+        let journal = journals.choose(self, now);
+        self.plan_write(now, journal)
+    }
+
+    /// The journal must have room for all that is queued.
+    pub(crate) fn plan_write(
+        &mut self,
+        now: TimestampMs,
+        journal: Option<Rc<Journal>>,
+    ) -> Option<PlannedLogWrite> {
         if self.in_flight.is_some() || self.queue.is_empty() {
             return None;
         }
@@ -57,6 +79,7 @@ impl Log {
         let target = PlannedEnd::of(self);
         let mut pieces = LogWriteBuffers::default();
         pieces.is_for_tail = self.segments.active.file.tail().wants(self.queue.bytes());
+        pieces.is_for_journal = journal.is_some();
         let mut assembly = LogWriteBuilder {
             pieces,
             log: self,
@@ -65,7 +88,7 @@ impl Log {
         };
         assembly.take_all();
         let (mut in_flight, pieces) = (assembly.in_flight, assembly.pieces);
-        let write = PlannedLogWrite::new(self, &mut in_flight, pieces);
+        let write = PlannedLogWrite::new(self, &mut in_flight, pieces, journal);
         self.in_flight = Some(in_flight);
         Some(write)
     }

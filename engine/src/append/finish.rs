@@ -6,6 +6,7 @@ use crate::append::roll::PlannedSegmentRoll;
 use crate::append::write::{LogWriteFailure, LogWriteResult};
 use crate::append::{AppendError, AppendRequest, LogAppendInfo};
 use crate::index::mapped::MappedIndex;
+use crate::journal::Durability;
 use crate::log::Log;
 use crate::segment::active::ActiveSegment;
 use crate::segment::sealed::SealedSegment;
@@ -38,6 +39,9 @@ impl Log {
         }
         let epochs_stored = written.epochs_stored;
         self.flush.new_names |= epochs_stored;
+        if in_flight.journal.is_none() {
+            self.update_attachment(written.attached, in_flight.now);
+        }
         if let Some((roll, file)) = written.rolled {
             self.finish_roll(*roll, file, &in_flight);
         }
@@ -104,6 +108,9 @@ impl Log {
         }
         self.epochs_dirty &= !epochs_stored;
         self.log_end = in_flight.next_offset;
+        if in_flight.journal == Some(Durability::Synced) {
+            self.on_synced_entry(in_flight.first_offset);
+        }
     }
 
     fn reject(

@@ -12,6 +12,7 @@ use crate::append::write::is_transient;
 use crate::append::{AppendError, reserve_blocks};
 use crate::directory::partition_files;
 use crate::disk;
+use crate::journal::attachment::Attachment;
 use crate::log::Log;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, Snapshot, TimeIndex, TxnIndex};
 use crate::segment::sealed::SealedSegment;
@@ -42,6 +43,8 @@ pub struct PlannedLogFlush {
     /// Base offset of the active segment, where the last snapshot was written.
     active_base: Offset,
     active: Option<File>,
+    /// If `active` has one, it is synced through that.
+    attachment: Option<Arc<Attachment>>,
     /// Also sync the directory's names, the topic id and the leader epochs.
     names: bool,
     recovery_point: Offset,
@@ -61,8 +64,8 @@ pub struct LogFlushResult {
 /// Why a flush failed.
 #[derive(Debug)]
 pub(crate) enum LogFlushError {
-    /// A file could not be opened for lack of descriptors or memory. No sync has failed, so the
-    /// next flush may succeed.
+    /// A file could not be opened for lack of descriptors or memory, or pending bytes lack space. No sync has
+    /// failed, so the next flush may succeed.
     NotBegun(io::Error),
     /// A sync failed: the state of the disk is unknown.
     Failed(io::Error),
@@ -124,6 +127,7 @@ impl Log {
             directory,
             sealed,
             active_base,
+            attachment: active.as_ref().and(self.journaling.attachment()).cloned(),
             active,
             names,
             recovery_point,
@@ -154,6 +158,7 @@ impl Log {
         // A truncation may have lowered the log end meanwhile.
         let reached = flushed.recovery_point.min(self.log_end);
         self.recovery_point = self.recovery_point.max(reached);
+        self.extend_recovery_point();
         self.assert_order();
         Ok(())
     }
@@ -182,7 +187,10 @@ impl PlannedLogFlush {
             };
             (self, outcome) = disk::offload(on, work, sync).await;
         }
-        if let (Ok(()), Some(file)) = (&outcome, &active) {
+        if let (Ok(()), Some(attachment)) = (&outcome, self.attachment.take()) {
+            let synced = disk::offload(self.disk, DiskCallKind::Sync, move || attachment.sync());
+            outcome = synced.await.map_err(LogFlushError::of_open);
+        } else if let (Ok(()), Some(file)) = (&outcome, &active) {
             outcome = disk::sync_data_in_ring(file)
                 .await
                 .map_err(LogFlushError::Failed);
@@ -193,6 +201,7 @@ impl PlannedLogFlush {
     /// Runs the flush on the calling thread.
     pub(crate) fn run_blocking(self) -> LogFlushResult {
         let outcome = self.sync_rest_blocking().and_then(|()| match &self.active {
+            _ if let Some(it) = &self.attachment => it.sync().map_err(LogFlushError::of_open),
             Some(file) => disk::sync_data(file).map_err(LogFlushError::Failed),
             None => Ok(()),
         });

@@ -3,6 +3,7 @@
 use crate::append::finish::CompletedAppend;
 use crate::disk::reserves::Priority;
 use crate::index::transactions::{self, PendingTxnIndexEntries};
+use crate::journal::Durability;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::Log;
 use crate::segment::active::WrittenBatchMetadata;
@@ -40,6 +41,8 @@ pub(crate) struct InFlightWrite {
     pub(crate) aborted_bytes: usize,
     /// Some batches are from the leader, so their records were not checked here.
     pub(crate) has_unchecked: bool,
+    /// That of the journal which takes the batches.
+    pub(crate) journal: Option<Durability>,
     /// The lowest of its appends.
     pub(crate) priority: Priority,
 }
@@ -48,7 +51,7 @@ impl InFlightWrite {
     pub(crate) fn begin(log_end: Offset, now: TimestampMs) -> Box<Self> {
         let mut this = SPARE.with_borrow_mut(prefetch::pop).unwrap_or_default();
         (this.first_offset, this.next_offset, this.now) = (log_end, log_end, now);
-        (this.epochs, this.rolls_to) = (None, None);
+        (this.epochs, this.rolls_to, this.journal) = (None, None, None);
         (this.aborted_bytes, this.has_unchecked) = (0, false);
         this.priority = Priority::default();
         this

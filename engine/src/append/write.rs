@@ -1,54 +1,42 @@
 //! The step after `assign_offsets_and_plan_write`: writes the bytes to the files.
 //!
 //! A [`PlannedLogWrite`] owns everything it needs and does not know the log's state; [`LogWriteResult`] is its
-//! result. Order: checkpoint of the leader epochs, new segment, batches, index of aborted
-//! transactions, index entries that are due. A write that fails after its first byte truncates the
-//! file to its old length. Space for later writes (`zeroes`) is prepared after the batches.
+//! result. Nearly all writes only add batches to the active segment or to a journal. The others have `steps`.
 
 use crate::append::in_flight::InFlightWrite;
 use crate::append::index_writes::IndexWrites;
 use crate::append::roll::PlannedSegmentRoll;
+use crate::append::route::Route;
+use crate::append::steps::{Caller, Steps};
+use crate::append::write_back;
 use crate::append::write_buffers::LogWriteBuffers;
-use crate::append::{reserve_blocks, write_back, zeroes};
-use crate::directory::checkpoint::EpochsToStore;
 use crate::disk::reserves::{Priority, space};
 use crate::disk::{self, RingWrite};
-use crate::index::transactions::PendingTxnIndexEntries;
+use crate::journal::Durability;
+use crate::journal::attachment::Attached;
+use crate::journal::writer::{EntryWrite, Journal};
 use crate::log::Log;
-use crate::producers::earlier_batches::{BatchSearch, FoundBatches};
-use crate::segment::active_file::{FileWrite, SpaceChange};
+use crate::producers::earlier_batches::FoundBatches;
+use crate::segment::active_file::FileWrite;
 use bytes::Bytes;
 use protocol::ids::Position;
-use ring::DiskCallKind;
 use ring::file::File;
-use smallvec::smallvec;
 use std::io;
-use std::path::Path;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::rc::Rc;
 use std::task::{Context, Poll, Waker, ready};
 
 /// One write to a log's end.
 #[derive(Debug)]
 #[must_use = "a write must be run and given to finish_write"]
-pub struct PlannedLogWrite {
-    /// After a roll it goes to the new file.
-    write: FileWrite,
-    /// `None` if it only adds batches to the active segment.
-    steps: Option<Box<Steps>>,
-}
+pub struct PlannedLogWrite(Planned);
 
-/// What a write does before and after its batches.
 #[derive(Debug)]
-struct Steps {
-    directory: Arc<Path>,
-    priority: Priority,
-    epochs: Option<Box<EpochsToStore>>,
-    roll: Option<Box<PlannedSegmentRoll>>,
-    aborted: Option<Box<PendingTxnIndexEntries>>,
-    entries: Option<Box<IndexWrites>>,
-    /// Only in a write without appends.
-    search: Option<Box<BatchSearch>>,
+enum Planned {
+    Entry(EntryWrite),
+    Plain(FileWrite),
+    /// After a roll the write goes to the new file.
+    Steps(FileWrite, Box<Steps>),
 }
 
 /// The future of [`PlannedLogWrite::start`].
@@ -56,6 +44,7 @@ struct Steps {
 pub struct RunningLogWrite(Running);
 
 enum Running {
+    Entry(EntryWrite),
     Plain {
         write: RingWrite,
         position: u64,
@@ -77,6 +66,7 @@ pub struct LogWriteResult {
     /// The index entries that were written to their files.
     pub(crate) entries: Option<Box<IndexWrites>>,
     pub(crate) found: Option<FoundBatches>,
+    pub(crate) attached: Option<io::Result<Attached>>,
 }
 
 /// Why a write failed, and whether the log can go on.
@@ -88,20 +78,12 @@ pub(crate) enum LogWriteFailure {
     InDoubt(String),
 }
 
-/// The thread that runs a write.
-#[derive(Clone, Copy, Debug)]
-enum Caller {
-    /// It must not block, and has helper threads on this disk.
-    Shard(ring::MountedFileSystem),
-    /// It makes all calls itself, and leaves out those that only serve later writes.
-    Blocking,
-}
-
 impl PlannedLogWrite {
     pub(crate) fn new(
         log: &mut Log,
         in_flight: &mut InFlightWrite,
         buffers: LogWriteBuffers,
+        journal: Option<Rc<Journal>>,
     ) -> Self {
         let roll = in_flight
             .rolls_to
@@ -112,63 +94,85 @@ impl PlannedLogWrite {
             .or(stale)
             .filter(|_| !in_flight.batches.is_empty())
             .map(|entries| Box::new(log.epochs_to_store(entries)));
-        let unused_bytes = log.segments.active.file.unused_bytes();
-        let recent_bytes =
-            log.write_rate
-                .add(in_flight.bytes().into(), unused_bytes, in_flight.now);
-        let (write, entries) = match roll {
-            Some(_) => (
-                FileWrite::new(
-                    log.segments.active.file.shared().clone(),
-                    Position::ZERO,
-                    buffers.finish(),
-                ),
-                None,
-            ),
-            None => (
-                log.begin_file_write(buffers, in_flight, recent_bytes),
-                IndexWrites::due(log),
-            ),
-        };
         let aborted = in_flight.aborted(log).map(Box::new);
-        let search = in_flight
-            .outcomes
-            .is_empty()
-            .then(|| log.plan_search())
-            .flatten();
-        let has_steps = epochs.is_some()
-            || roll.is_some()
-            || aborted.is_some()
-            || entries.is_some()
-            || search.is_some();
-        let is_plain = !has_steps
-            && write.space.is_none()
-            && !write.pieces.is_empty()
-            && !space::is_full(write.file.disk());
-        let steps = (!is_plain).then(|| {
-            let priority = in_flight.priority;
-            Box::new(Steps {
-                priority,
-                epochs,
-                roll,
-                aborted,
-                entries,
-                search,
-                ..Steps::none(log)
-            })
-        });
-        Self { write, steps }
+        let (bytes, now) = (in_flight.bytes().into(), in_flight.now);
+        let unused_bytes = log.segments.active.file.unused_bytes();
+        let recent_bytes = log.write_rate.add(bytes, unused_bytes, now);
+        let mut entries = None;
+        if roll.is_none() {
+            log.prepare_next_segment(bytes, recent_bytes, now);
+            entries = IndexWrites::due(log);
+        }
+        let disk = journal.as_ref().map_or_else(|| log.disk(), |it| it.disk());
+        let only_adds = epochs.is_none()
+            && roll.is_none()
+            && aborted.is_none()
+            && bytes > 0
+            && !space::is_full(disk);
+        let journal = match log.route(in_flight, journal.filter(|_| only_adds)) {
+            Route::Segment(step) => step,
+            Route::Journal(journal) => {
+                let pieces = log.segments.active.file.extend(buffers);
+                let entry = log.add_entry(journal, pieces);
+                in_flight.journal = Some(entry.durability());
+                return Self::of_entry(log, entry, entries);
+            }
+        };
+        let (end_max, may_roll_early) = (log.config.segment_bytes_max, log.may_roll_early(now));
+        let file = &mut log.segments.active.file;
+        let write = match roll {
+            Some(_) => FileWrite::new(file.shared().clone(), Position::ZERO, buffers.finish()),
+            None => file.begin_write(buffers, end_max.into(), may_roll_early),
+        };
+        if only_adds && entries.is_none() && journal.is_none() && write.space.is_none() {
+            return Self(Planned::Plain(write));
+        }
+        let search = in_flight.outcomes.is_empty().then(|| log.plan_search());
+        let steps = Steps {
+            priority: in_flight.priority,
+            epochs,
+            roll,
+            aborted,
+            entries,
+            journal,
+            search: search.flatten(),
+            ..Steps::none(log)
+        };
+        Self(Planned::Steps(write, Box::new(steps)))
+    }
+
+    /// An index must not point beyond its file, so due `entries` follow the pending bytes. The journal is written meanwhile.
+    fn of_entry(log: &mut Log, entry: EntryWrite, entries: Option<Box<IndexWrites>>) -> Self {
+        if entries.is_none() {
+            return Self(Planned::Entry(entry));
+        }
+        let steps = Steps {
+            journal: log.step_before_file(),
+            entry: Some(entry),
+            entries,
+            ..Steps::none(log)
+        };
+        Self(Planned::Steps(
+            log.segments.active.file.begin_write_back(),
+            Box::new(steps),
+        ))
     }
 
     /// One that changes nothing but the active segment's file, and adds no batches.
     pub(super) fn of_file(log: &Log, write: FileWrite) -> Self {
-        let steps = Some(Box::new(Steps::none(log)));
-        Self { write, steps }
+        let steps = Steps {
+            journal: log.step_before_file(),
+            ..Steps::none(log)
+        };
+        Self(Planned::Steps(write, Box::new(steps)))
     }
 
     /// The file system that is written to.
     pub fn disk(&self) -> ring::MountedFileSystem {
-        self.write.file.disk()
+        match &self.0 {
+            Planned::Entry(entry) => entry.disk(),
+            Planned::Plain(write) | Planned::Steps(write, _) => write.file.disk(),
+        }
     }
 
     /// Runs the write.
@@ -176,51 +180,59 @@ impl PlannedLogWrite {
         self.start().await
     }
 
-    /// Whether it only adds batches to the active segment, as nearly all writes do. Other steps may take much longer.
+    /// Whether it only adds batches, as nearly all writes do. Other steps may take much longer.
     pub fn is_plain(&self) -> bool {
-        self.steps.is_none()
+        !matches!(self.0, Planned::Steps(..))
     }
 
-    /// Number of bytes of batches.
+    /// The kind of journal that a plain write goes to.
+    pub fn journal(&self) -> Option<Durability> {
+        match &self.0 {
+            Planned::Entry(entry) => Some(entry.durability()),
+            Planned::Plain(_) | Planned::Steps(..) => None,
+        }
+    }
+
+    /// The number of bytes that it writes to the segment.
     pub fn bytes(&self) -> usize {
-        self.write.pieces.iter().map(Bytes::len).sum()
+        match &self.0 {
+            Planned::Entry(_) => 0,
+            Planned::Plain(write) | Planned::Steps(write, _) => {
+                write.pieces.iter().map(Bytes::len).sum()
+            }
+        }
     }
 
     /// Begins the write. A plain one is submitted at the end of this turn even if it is not polled, and allocates nothing.
     pub fn start(self) -> RunningLogWrite {
-        if let Some(steps) = self.steps {
-            let caller = Caller::Shard(self.write.file.disk());
-            return RunningLogWrite(Running::Steps(Box::pin(steps.run(self.write, caller))));
-        }
-        let FileWrite {
-            file,
-            position,
-            pieces,
-            write_back,
-            ..
-        } = self.write;
-        RunningLogWrite(Running::Plain {
-            write: disk::write_in_ring(file, pieces, position),
-            position,
-            write_back,
+        RunningLogWrite(match self.0 {
+            Planned::Entry(entry) => Running::Entry(entry),
+            Planned::Plain(write) => Running::Plain {
+                write: disk::write_in_ring(write.file, write.pieces, write.position),
+                position: write.position,
+                write_back: write.write_back,
+            },
+            Planned::Steps(write, steps) => {
+                let caller = Caller::Shard(write.file.disk());
+                Running::Steps(Box::pin(steps.run(write, caller)))
+            }
         })
     }
 
     /// Runs the write on the calling thread: at start-up, and for rare appends.
     pub(crate) fn run_blocking(self) -> LogWriteResult {
-        let (mut write, steps) = (self.write, self.steps);
-        (write.write_back, write.space) = (None, None);
         let run = pin!(async {
-            let Some(mut steps) = steps else {
-                let outcome = Caller::Blocking.write(&mut write, Priority::Records).await;
-                return LogWriteResult {
-                    outcome,
-                    ..LogWriteResult::nothing()
-                };
-            };
-            // Index entries are written by the next write of a shard, or when the segment is closed.
-            steps.entries = None;
-            steps.run(write, Caller::Blocking).await
+            match self.0 {
+                Planned::Entry(_) => unreachable!("only shards have journals"),
+                Planned::Plain(mut write) => {
+                    LogWriteResult::of(Caller::Blocking.write(&mut write, Priority::Records).await)
+                }
+                Planned::Steps(mut write, mut steps) => {
+                    // Index entries are written by the next write of a shard, or when the segment is closed.
+                    (write.write_back, write.space, steps.entries) = (None, None, None);
+                    steps.run(write, Caller::Blocking).await
+                }
+            }
         });
         match run.poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(written) => written,
@@ -229,102 +241,12 @@ impl PlannedLogWrite {
     }
 }
 
-impl Steps {
-    fn none(log: &Log) -> Steps {
-        Steps {
-            directory: log.directory.clone(),
-            priority: Priority::Records,
-            epochs: None,
-            roll: None,
-            aborted: None,
-            entries: None,
-            search: None,
-        }
-    }
-
-    async fn run(mut self: Box<Self>, mut write: FileWrite, caller: Caller) -> LogWriteResult {
-        let mut written = LogWriteResult::nothing();
-        written.outcome = self.before_batches(&mut write, caller, &mut written).await;
-        if written.outcome.is_ok() && !write.pieces.is_empty() {
-            written.outcome = caller.write(&mut write, self.priority).await;
-        }
-        if let Some(step) = write.write_back.take() {
-            ring::spawn(step.run(write.file.clone()));
-        }
-        if written.outcome.is_ok() {
-            written.outcome = self.after_batches(write, caller, &mut written).await;
-        }
-        written
-    }
-
-    async fn before_batches(
-        &mut self,
-        write: &mut FileWrite,
-        caller: Caller,
-        written: &mut LogWriteResult,
-    ) -> Result<(), LogWriteFailure> {
-        if let Some(search) = self.search.take() {
-            written.found = Some(
-                caller
-                    .call(DiskCallKind::Read, move || search.run_blocking())
-                    .await,
-            );
-        }
-        if let Some(epochs) = self.epochs.take() {
-            let directory = self.directory.clone();
-            let stored = caller.call(DiskCallKind::Change, move || epochs.store(&directory));
-            stored
-                .await
-                .map_err(|error| LogWriteFailure::before_a_byte(&error))?;
-            written.epochs_stored = true;
-        }
-        if let Some(roll) = self.roll.take() {
-            let (roll, file) = caller.call(roll.kind(), || roll.run_blocking()).await?;
-            write.file = file.clone();
-            written.rolled = Some((roll, file));
-        }
-        Ok(())
-    }
-
-    async fn after_batches(
-        &mut self,
-        mut write: FileWrite,
-        caller: Caller,
-        written: &mut LogWriteResult,
-    ) -> Result<(), LogWriteFailure> {
-        if let Some(space) = write.space.take() {
-            change_space(space, write.file.clone(), write.position).await;
-        }
-        if let Some(aborted) = self.aborted.take() {
-            let directory = self.directory.clone();
-            let store = move || aborted.store_blocking(&directory);
-            if let Err(error) = caller.call(DiskCallKind::Write, store).await {
-                return Err(caller.cut_back(&write.file, write.position, error).await);
-            }
-        }
-        if let Some(entries) = self.entries.take() {
-            let directory = self.directory.clone();
-            // Not behind changes of other logs, since the next acknowledgement waits for it.
-            match caller
-                .call(DiskCallKind::Write, move || {
-                    entries.store_blocking(&directory)
-                })
-                .await
-            {
-                Ok(entries) => written.entries = Some(entries),
-                // They stay in memory and are written later, at the latest when the segment is closed.
-                Err(error) => tracing::warn!(%error, "cannot write index entries; will retry"),
-            }
-        }
-        Ok(())
-    }
-}
-
 impl Future for RunningLogWrite {
     type Output = LogWriteResult;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<LogWriteResult> {
         let (write, position, write_back) = match &mut self.0 {
+            Running::Entry(entry) => return Pin::new(entry).poll(cx).map(LogWriteResult::of),
             Running::Steps(steps) => return steps.as_mut().poll(cx),
             Running::Plain {
                 write,
@@ -342,86 +264,28 @@ impl Future for RunningLogWrite {
         let file = write.file().clone();
         self.0 = Running::Steps(Box::pin(async move {
             let caller = Caller::Shard(file.disk());
-            LogWriteResult {
-                outcome: Err(caller.cut_back(&file, position, error).await),
-                ..LogWriteResult::nothing()
-            }
+            LogWriteResult::of(Err(caller.cut_back(&file, position, error).await))
         }));
         self.poll(cx)
     }
 }
 
-impl Caller {
-    async fn call<T: Send + 'static>(
-        self,
-        kind: DiskCallKind,
-        call: impl FnOnce() -> T + Send + 'static,
-    ) -> T {
-        match self {
-            Self::Shard(on) => disk::offload(on, kind, call).await,
-            Self::Blocking => call(),
-        }
-    }
-
-    async fn write(self, write: &mut FileWrite, priority: Priority) -> Result<(), LogWriteFailure> {
-        let pieces = std::mem::take(&mut write.pieces);
-        let written = match self {
-            // As after a failure, the cut frees the blocks that the file has reserved.
-            _ if let Err(error) = space::require(write.file.disk(), priority) => Err(error),
-            // Only blocking calls get blocks of the reserve.
-            Self::Shard(on) if priority > Priority::Coordinator && space::is_full(on) => {
-                let (file, position) = (write.file.clone(), write.position);
-                let write = move || write_blocking(&file, &pieces, position);
-                self.call(DiskCallKind::Write, write).await
-            }
-            Self::Shard(_) => disk::write_in_ring(write.file.clone(), pieces, write.position).await,
-            Self::Blocking => write_blocking(&write.file, &pieces, write.position),
-        };
-        match written {
-            Ok(()) => Ok(()),
-            Err(error) => Err(self.cut_back(&write.file, write.position, error).await),
-        }
-    }
-
-    /// Removes what a write has added to its file.
-    async fn cut_back(self, file: &File, position: u64, error: io::Error) -> LogWriteFailure {
-        space::on_error(file.disk(), &error);
-        let cut = match self {
-            Self::Shard(_) => disk::set_length_in_ring(file, position).await,
-            Self::Blocking => disk::set_length(file, position),
-        };
-        classify_failure(&error, cut)
-    }
-}
-
-impl Log {
-    fn begin_file_write(
-        &mut self,
-        buffers: LogWriteBuffers,
-        in_flight: &InFlightWrite,
-        recent_bytes: u64,
-    ) -> FileWrite {
-        let now = in_flight.now;
-        self.prepare_next_segment(in_flight.bytes().into(), recent_bytes, now);
-        let (end_max, may_roll_early) = (
-            self.config.segment_bytes_max.into(),
-            self.may_roll_early(now),
-        );
-        self.segments
-            .active
-            .file
-            .begin_write(buffers, end_max, may_roll_early)
-    }
-}
-
 impl LogWriteResult {
-    fn nothing() -> Self {
+    fn of(outcome: Result<(), LogWriteFailure>) -> Self {
+        Self {
+            outcome,
+            ..Self::nothing()
+        }
+    }
+
+    pub(super) fn nothing() -> Self {
         Self {
             epochs_stored: false,
             rolled: None,
             outcome: Ok(()),
             entries: None,
             found: None,
+            attached: None,
         }
     }
 }
@@ -435,43 +299,6 @@ impl LogWriteFailure {
         } else {
             Self::InDoubt(error.to_string())
         }
-    }
-}
-
-/// Must end before the next write begins, whose data it would destroy.
-async fn change_space(change: SpaceChange, file: File, end: u64) {
-    match change {
-        SpaceChange::Zeroes(range) => {
-            let written = disk::write_in_ring(file, smallvec![zeroes::zeroes(&range)], range.start);
-            if let Err(error) = written.await {
-                tracing::debug!(%error, "no zeroes written ahead");
-            }
-        }
-        SpaceChange::Release => {
-            let on = file.disk();
-            let release = move || reserve_blocks::release(&file, end);
-            disk::offload(on, DiskCallKind::Sync, release).await;
-        }
-    }
-}
-
-fn write_blocking(file: &File, pieces: &[Bytes], mut position: u64) -> io::Result<()> {
-    let file = disk::second_descriptor(file)?;
-    for piece in pieces {
-        disk::write_at(&file, piece, position)?;
-        position += piece.len() as u64;
-    }
-    Ok(())
-}
-
-/// Classifies a failed write, given whether the file could be truncated to its old length.
-fn classify_failure(error: &io::Error, cut: io::Result<()>) -> LogWriteFailure {
-    match cut {
-        Ok(()) if is_transient(error) => LogWriteFailure::Undone(error.to_string()),
-        Ok(()) => LogWriteFailure::InDoubt(error.to_string()),
-        Err(cut) => LogWriteFailure::InDoubt(format!(
-            "{error}; and the file could not be truncated: {cut}"
-        )),
     }
 }
 

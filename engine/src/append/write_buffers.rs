@@ -20,6 +20,8 @@ pub(crate) type Pieces = SmallVec<[Bytes; 2]>;
 pub(crate) struct LogWriteBuffers {
     /// Readers get these pieces too, so large batches are copied as well.
     pub(crate) is_for_tail: bool,
+    /// The same for pending bytes, which would otherwise keep whole frames in memory.
+    pub(crate) is_for_journal: bool,
     pieces: Pieces,
 }
 
@@ -27,7 +29,7 @@ impl LogWriteBuffers {
     /// Adds the batches at `place` in a frame, with their first `head.len()` bytes replaced by `head`.
     pub(crate) fn add(&mut self, head: &[u8], frame: &Bytes, place: Range<usize>) {
         let body = place.start + head.len()..place.end;
-        if self.is_for_tail || place.len() < COPY_BELOW_BYTES {
+        if self.is_for_tail || self.is_for_journal || place.len() < COPY_BELOW_BYTES {
             return self.pieces.extend(copies::add([head, &frame[body]]));
         }
         self.pieces.extend(copies::add([head, &[]]));

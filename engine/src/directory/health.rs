@@ -1,8 +1,9 @@
 //! Whether a log directory can be used. Shared by all its logs on all cores.
 //!
-//! Knows no files. Invariant: a failed directory stays failed until the process ends, so that
+//! Invariant: a failed directory stays failed until the process ends, so that
 //! nothing in it is acknowledged after the first failure.
 
+use crate::journal::DirectoryJournals;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
@@ -10,6 +11,8 @@ use std::sync::{Arc, OnceLock};
 #[derive(Debug, Default)]
 pub struct LogDirectoryHealth {
     failure: OnceLock<Arc<str>>,
+    /// The journals that its logs share.
+    pub journals: DirectoryJournals,
     /// The bytes of closed segments that were read to check them.
     pub verified_bytes: AtomicU64,
     /// The segments in which that has found damage. They do not make the directory fail.

@@ -2,6 +2,8 @@
 //!
 //! Version 1 (KRaft and standalone) has `node.id`, version 0 (ZooKeeper) `broker.id`; both have
 //! `cluster.id` and `directory.id`. Unknown keys are preserved.
+//!
+//! While the directory has a journal, the version has a suffix. Kafka and earlier releases refuse such a directory.
 
 use crate::disk::atomic_file;
 use crate::disk::error::invalid_file;
@@ -12,6 +14,10 @@ use std::path::Path;
 use text::properties;
 
 pub(crate) const FILE: &str = "meta.properties";
+/// The suffix of the version, with the version of the journal's format.
+const JOURNAL_MARK: &str = "+chiplog-journal-1";
+const JOURNAL_COMMENT: &str = "# This directory has a journal with acknowledged records. Do not edit the version.\n\
+    # Before Kafka or an earlier chiplog uses it, stop this node cleanly or run `chiplog segments replay`.\n";
 
 /// Where a node stores its metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +75,27 @@ impl MetaProperties {
         atomic_file::replace(&directory.join(FILE), self.print().as_bytes())
     }
 
+    pub(crate) fn has_journal_mark(directory: &Path) -> io::Result<bool> {
+        let bytes = atomic_file::read_bytes(&directory.join(FILE))?;
+        let values = properties::parse(&bytes.unwrap_or_default()).unwrap_or_default();
+        Ok((values.get("version")).is_some_and(|it| it.trim().ends_with(JOURNAL_MARK)))
+    }
+
+    pub(crate) fn mark_journal(directory: &Path) -> io::Result<()> {
+        let path = directory.join(FILE);
+        let found = Self::read(directory)?.ok_or_else(|| invalid_file(&path, "it is missing"))?;
+        let line = format!("\nversion={}", found.version.number());
+        let text = (found.print()).replacen(&line, &format!("{line}{JOURNAL_MARK}"), 1);
+        atomic_file::replace(&path, format!("{JOURNAL_COMMENT}{text}").as_bytes())
+    }
+
+    pub(crate) fn unmark_journal(directory: &Path) -> io::Result<()> {
+        match Self::read(directory)? {
+            Some(found) if Self::has_journal_mark(directory)? => found.write(directory),
+            _ => Ok(()),
+        }
+    }
+
     fn parse(bytes: &[u8]) -> Result<Self, String> {
         let mut values = properties::parse(bytes)?;
         // Without both keys it is not a file written by Kafka: a file system crash emptied or
@@ -77,7 +104,11 @@ impl MetaProperties {
             return Err("it is empty or truncated: it has no version".to_owned());
         }
         let mut take = |key| values.remove(key).map(|value| value.trim().to_owned());
-        let version = match take("version").as_deref() {
+        let version = take("version");
+        let version = match version
+            .as_deref()
+            .map(|it| it.trim_end_matches(JOURNAL_MARK))
+        {
             None | Some("0") => MetaPropertiesVersion::V0,
             Some("1") => MetaPropertiesVersion::V1,
             Some(other) => return Err(format!("unknown version {other:?}")),

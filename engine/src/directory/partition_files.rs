@@ -1,5 +1,6 @@
 //! The files of a partition's directory that do not belong to a segment.
 
+use crate::disk;
 use crate::disk::atomic_file;
 use crate::disk::error::invalid_file;
 use protocol::ids::Uuid;
@@ -14,6 +15,9 @@ pub(crate) const NEXT_EPOCHS: &str = "chiplog.epochs";
 
 /// Name of the empty file of a log that has records which are only in the remote store.
 pub(crate) const TIERED: &str = "chiplog.tiered";
+
+/// Name of the file that a replay leaves in a log whose last records it may have lost.
+pub(crate) const INCOMPLETE: &str = "chiplog.incomplete";
 
 /// Name of the file with the topic's id.
 pub(crate) const METADATA: &str = "partition.metadata";
@@ -37,6 +41,14 @@ pub(crate) fn read_topic_id(directory: &Path) -> io::Result<Option<Uuid>> {
     match id {
         Some(id) if !id.is_zero() => Ok(Some(id)),
         _ => Err(bad("the second line is not a topic id")),
+    }
+}
+
+/// Removes a log that could not be created, even if no descriptor is left to list its directory.
+pub(super) fn remove_unfinished(path: &Path) {
+    if disk::remove_tree(path).is_err() {
+        let _ = atomic_file::remove(&path.join(METADATA));
+        let _ = disk::remove_directory(path);
     }
 }
 

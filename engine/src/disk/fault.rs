@@ -136,6 +136,18 @@ pub(crate) fn watch(injected: Option<(u64, InjectedDiskCallFault)>) {
     }));
 }
 
+/// Like [`watch`], for the next process on a disk that has kept its power.
+pub(crate) fn watch_again(
+    durable: SimulatedDiskDurableState,
+    injected: Option<(u64, InjectedDiskCallFault)>,
+) {
+    WATCHED.set(Some(DiskFaultInjectorState {
+        injected,
+        durable,
+        ..DiskFaultInjectorState::default()
+    }));
+}
+
 /// Whether the simulated crash has occurred.
 pub(crate) fn has_crashed() -> bool {
     WATCHED.with_borrow(|watched| watched.as_ref().is_some_and(|watched| watched.crashed))
@@ -146,7 +158,7 @@ pub(crate) fn injected_site() -> Option<DiskCallSite> {
     WATCHED.with_borrow(|watched| watched.as_ref()?.site)
 }
 
-/// Ends the watch of a test that panicked.
+/// Ends the watch if there is one, also in a test that panicked.
 pub(crate) fn abort_watch() {
     WATCHED.take();
 }
@@ -236,6 +248,27 @@ pub(crate) fn before_bytes(
     before_partial(site, || {
         let _ = file.write_all_at(&bytes[..bytes.len() / 2], position);
     })
+}
+
+/// The same for a vectored one.
+pub(crate) fn before_slices(
+    site: &Location<'static>,
+    file: impl AsFd,
+    slices: &[io::IoSlice<'_>],
+    position: u64,
+) -> io::Result<()> {
+    before_partial(site, || {
+        let bytes = Vec::from_iter(slices.iter().flat_map(|it| it.iter().copied()));
+        let _ = rustix::io::pwrite(file, &bytes[..bytes.len() / 2], position);
+    })
+}
+
+/// Called after a write on the ring, which includes a sync if the file was opened for that.
+pub(crate) fn after_write(file: &File) -> io::Result<()> {
+    match rustix::fs::fcntl_getfl(file)?.intersects(rustix::fs::OFlags::DSYNC) {
+        true => sync(Location::caller(), file).map(drop),
+        false => Ok(()),
+    }
 }
 
 /// Called before a call that may be done partially when it fails.

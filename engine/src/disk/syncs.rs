@@ -3,11 +3,27 @@
 use super::error::DiskError;
 #[cfg(test)]
 use super::fault;
+use rustix::fs::{Advice, OFlags};
 use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 #[cfg(test)]
 use std::panic::Location;
+use std::path::Path;
+
+/// Opens a file so that each write is durable when it ends. Writes must be whole pages, in the file and in memory: they
+/// bypass the page cache where the file system allows that.
+#[track_caller]
+pub(crate) fn open_for_synced_writes(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    let file = super::open(options.write(true).custom_flags(ring::file::O_DSYNC), path)?;
+    if file.metadata().is_ok_and(|it| it.blksize() <= 4096) {
+        let _ = rustix::fs::fcntl_setfl(&file, OFlags::DIRECT);
+        let _ = rustix::fs::fadvise(&file, 0, None, Advice::DontNeed);
+    }
+    Ok(file)
+}
 
 /// Makes a file's data durable, and the metadata needed to read it.
 #[track_caller]

@@ -6,9 +6,12 @@
 //! change. The other `.swap` files are complete: the segments that they replace are removed, and
 //! the files renamed.
 
+use crate::directory::partition_files;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::disk::atomic_file::sync_directory;
+use crate::journal::format::Marker;
+use crate::log::Log;
 use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
 use crate::segment::file_name::SegmentFileStage::{Cleaned, Swap};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
@@ -42,6 +45,24 @@ pub(crate) fn clean_up(directory: &Path) -> io::Result<Vec<SegmentFileName>> {
     }
     sync_directory(directory)?;
     list(directory)
+}
+
+/// Reports the markers that no replay has removed: the partition came into its log directory without its journal.
+/// Returns whether that has happened, or a replay has reported a loss.
+pub(super) fn remove_markers(log: &Log, markers: &[Marker]) -> io::Result<bool> {
+    for marker in markers {
+        tracing::error!(
+            directory = %log.directory.display(),
+            "this partition was moved or copied without the journal {}; records from offset {} on are lost here, if there were any",
+            marker.journal, log.log_end
+        );
+        atomic_file::remove(&log.directory.join(marker.to_string()))?;
+    }
+    let incomplete = log.directory.join(partition_files::INCOMPLETE);
+    if disk::exists(&incomplete)? {
+        return atomic_file::remove(&incomplete).map(|()| true);
+    }
+    Ok(!markers.is_empty())
 }
 
 fn complete_swaps(directory: &Path, swaps: &[SegmentFileName]) -> io::Result<()> {

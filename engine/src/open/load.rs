@@ -17,6 +17,7 @@ use crate::index::entry::{OffsetIndexEntry, floor_position};
 use crate::index::indexing_rule::SegmentIndexer;
 use crate::index::mapped::MappedIndex;
 use crate::index::repair::SegmentReaderForIndexValidation;
+use crate::journal::replay::markers_in;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::{Log, LogSegments, ProducerSnapshotFileOffsets, UnflushedLogFiles};
 use crate::open::error::LogOpenError;
@@ -91,10 +92,14 @@ pub(crate) struct LogLoader {
 
 impl Log {
     /// Opens the log in a directory, or creates it.
-    pub(crate) fn load(from: LogLoadParams) -> Result<Self, LogOpenError> {
+    pub(crate) fn load(mut from: LogLoadParams) -> Result<Self, LogOpenError> {
         let directory: Arc<Path> = from.directory.as_path().into();
         disk::make_directories(&directory).map_err(LogOpenError::at(&directory))?;
         let files = leftover_files::clean_up(&directory).map_err(LogOpenError::at(&directory))?;
+        let markers = markers_in(&directory).map_err(LogOpenError::at(&directory))?;
+        for marker in &markers {
+            (from.clean, from.recovery_point) = (false, from.recovery_point.min(marker.segment));
+        }
         let epochs_path = directory.join(partition_files::EPOCHS);
         let stored =
             checkpoint::read_sound_epochs(&epochs_path).map_err(LogOpenError::at(&epochs_path))?;
@@ -126,6 +131,8 @@ impl Log {
             log.complete_local_epochs(&entries)
                 .map_err(LogOpenError::at(&epochs_path))?;
         }
+        log.has_lost_journal = leftover_files::remove_markers(&log, &markers)
+            .map_err(LogOpenError::at(&log.directory))?;
         Ok(log)
     }
 }
@@ -240,6 +247,8 @@ impl LogLoader {
             snapshots,
             queue: Default::default(),
             in_flight: None,
+            journaling: Default::default(),
+            has_lost_journal: false,
             write_rate: Default::default(),
             next_segment: None,
             flush,

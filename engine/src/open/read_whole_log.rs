@@ -45,6 +45,7 @@ impl Log {
         start_in_active: Position,
         each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
     ) -> io::Result<()> {
+        self.journaling.write_pending()?;
         let first = self.segments.floor(from);
         for segment in self.segments.sealed.iter().skip(first) {
             let start = segment.floor_position_blocking(from)?;

@@ -9,6 +9,7 @@ use crate::index::active::ActiveSegmentIndex;
 use crate::index::entry::{IndexEntry, floor, floor_time, relative_to_search};
 use crate::index::repair;
 use crate::index::repair::SegmentReaderForIndexValidation;
+use crate::journal::attachment::Attachment;
 use crate::log::Log;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use crate::segment::file_name::SegmentFileKind;
@@ -85,6 +86,7 @@ pub(crate) struct ActiveSegmentLookupView {
     directory: Arc<Path>,
     pub(crate) file: File,
     pub(crate) end: Position,
+    unwritten: Option<Arc<Attachment>>,
     record_times: Arc<RecordTimes>,
     max_timestamp: TimestampMs,
     index_damaged: Arc<AtomicBool>,
@@ -143,6 +145,7 @@ impl Log {
             directory: self.directory.clone(),
             file: active.file.shared().clone(),
             end: active.file.end(),
+            unwritten: self.journaling.unwritten(),
             record_times: active.record_times.clone(),
             max_timestamp: active.rule.max_timestamp().0,
             index_damaged: active.index_damaged.clone(),
@@ -175,6 +178,7 @@ impl ReadyOrPendingOffsetLookup {
 
 impl TimestampSearch {
     fn run_blocking(&self) -> io::Result<Option<TimestampAndOffset>> {
+        self.active.unwritten.iter().try_for_each(|it| it.write())?;
         match self.target {
             Some(target) => self.first_since(target),
             None => self.of_max_timestamp(),

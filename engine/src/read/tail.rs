@@ -34,7 +34,7 @@ pub(crate) struct Tail {
 /// Consecutive batches in memory. The fields are those of a [`crate::LogSlice`].
 #[derive(Clone, Debug, Default)]
 pub struct TailSlice {
-    pieces: SmallVec<[Bytes; 1]>,
+    pub(super) pieces: SmallVec<[Bytes; 1]>,
     /// Size of the first batch; may exceed the length.
     pub first_batch_bytes: u32,
     /// Number of bytes that the log has for this reader without a size limit.
@@ -42,7 +42,7 @@ pub struct TailSlice {
 }
 
 impl Log {
-    /// What [`Log::read`] would return, if there is nothing to read, or the batches are few and recent.
+    /// What [`Log::read`] would return, if there is nothing to read, or the batches are few and recent, or pending.
     pub fn read_tail(&self, from: &LogReadRange) -> Option<TailSlice> {
         if from.offset < self.local_start_offset() || from.offset > self.log_end {
             return None;
@@ -52,7 +52,11 @@ impl Log {
             file.tail().wanted_bytes.set(KEPT_AFTER_READ);
             return Some(TailSlice::default());
         }
-        let found = self.find_recent(from)?;
+        self.read_kept(from).or_else(|| self.read_pending(from))
+    }
+
+    fn read_kept(&self, from: &LogReadRange) -> Option<TailSlice> {
+        let (file, found) = (&self.segments.active.file, self.find_recent(from)?);
         if file.end() - found.bytes.start > TAIL_BYTES_MAX {
             return None;
         }

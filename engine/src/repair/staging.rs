@@ -7,7 +7,6 @@ use crate::directory::LogDirectoryError;
 use crate::directory::lock::{self, LogDirectoryLock, LogDirectoryLockError};
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
-use crate::verify::Partition;
 use crate::verify::layout::{list, name_of};
 use std::collections::BTreeSet;
 use std::fs::{File, Metadata};
@@ -20,7 +19,7 @@ const WRITE_BYTES: usize = 1 << 20;
 
 /// The lock of the directory that has a partition.
 #[derive(Debug)]
-pub(super) struct Lock {
+pub(crate) struct Lock {
     _held: LogDirectoryLock,
 }
 
@@ -40,8 +39,9 @@ pub(super) struct NewFile {
 }
 
 impl Lock {
-    pub(super) fn take(partition: &Partition) -> io::Result<Self> {
-        let path = partition.log_dir.path.clone();
+    /// A new lock file gets the owner of the directory `like`.
+    pub(crate) fn take(log_dir: &Path, like: &Path) -> io::Result<Self> {
+        let path = log_dir.to_owned();
         let file = path.join(lock::FILE);
         let is_new = !disk::exists(&file)?;
         let held = LogDirectoryLock::take(&path).map_err(|error| match error {
@@ -51,7 +51,7 @@ impl Lock {
             LogDirectoryLockError::Io(error) => error,
         })?;
         if is_new {
-            disk::copy_access(&disk::metadata(&partition.path)?, &file)?;
+            disk::copy_access(&disk::metadata(like)?, &file)?;
         }
         Ok(Self { _held: held })
     }

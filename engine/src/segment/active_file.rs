@@ -19,7 +19,7 @@ pub(crate) struct ActiveFile {
     file: File,
     /// The end when the last flush began, or when the file was opened.
     flushed: Position,
-    /// The end of the last acknowledged batch. Later bytes in the file are ignored.
+    /// The end of the last acknowledged batch. Later bytes in the file are ignored, and earlier ones may be pending in a journal.
     readable: Position,
     /// The end after the write in flight.
     written: Position,
@@ -81,12 +81,9 @@ impl ActiveFile {
         end_max: u64,
         may_roll_early: bool,
     ) -> FileWrite {
-        let is_for_tail = buffers.is_for_tail;
-        let mut write = self.write_at_end(buffers.finish());
+        let mut write = self.write_at_end(Pieces::new());
+        write.pieces = self.extend(buffers);
         if !write.pieces.is_empty() {
-            self.written += write.pieces.iter().map(Bytes::len).sum::<usize>() as u32;
-            let copies = if is_for_tail { &write.pieces[..] } else { &[] };
-            self.tail.add(self.readable, copies);
             let end = self.written.0.into();
             if self.has_reserved_blocks() || !may_roll_early {
                 write.write_back = self.write_back.due(end);
@@ -94,6 +91,26 @@ impl ActiveFile {
             write.space = self.zeroes.due(end, end_max).map(SpaceChange::Zeroes);
         }
         write
+    }
+
+    /// Begins a write whose bytes the caller gives to the file or to a journal.
+    pub(crate) fn extend(&mut self, buffers: LogWriteBuffers) -> Pieces {
+        let is_for_tail = buffers.is_for_tail;
+        let pieces = buffers.finish();
+        if !pieces.is_empty() {
+            self.written += pieces.iter().map(Bytes::len).sum::<usize>() as u32;
+            let copies = if is_for_tail { &pieces[..] } else { &[] };
+            self.tail.add(self.readable, copies);
+        }
+        pieces
+    }
+
+    /// Plans what follows when the pending bytes have reached the file.
+    pub(crate) fn begin_write_back(&mut self) -> FileWrite {
+        FileWrite {
+            write_back: self.write_back.due(self.readable.0.into()),
+            ..FileWrite::new(self.file.clone(), self.readable, Pieces::new())
+        }
     }
 
     /// Plans a write that only gives back the blocks after the end.

@@ -75,7 +75,7 @@ pub(super) fn during<T>(work: impl FnOnce() -> T) -> (T, String) {
     IS_CAPTURING.set(true);
     let done = work();
     IS_CAPTURING.set(false);
-    fault::unwatch();
+    fault::abort_watch();
     (done, CAPTURED.take())
 }
 

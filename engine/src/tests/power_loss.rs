@@ -11,7 +11,8 @@ use crate::disk::fault::{DiskCallSite, InjectedDiskCallFault};
 use test_rng::Rng;
 
 /// Excludes scenarios that damage files, and truncations, which no flush makes durable.
-const SCENARIOS: [&str; 8] = [
+const SCENARIOS: [&str; 9] = [
+    "journal",
     "write and come back",
     "large",
     "transactions and a kill",

@@ -37,6 +37,16 @@ pub(super) const ALL: &[Scenario] = &[
         steps: large,
     },
     Scenario {
+        name: "journal",
+        before: |_| Ok(()),
+        steps: super::journal::write_and_replay,
+    },
+    Scenario {
+        name: "damaged journal",
+        before: super::journal::damaged_before,
+        steps: super::journal::replay_by_command,
+    },
+    Scenario {
         name: "busy",
         before: |_| Ok(()),
         steps: super::space_ahead::roll_and_release,
@@ -443,7 +453,7 @@ fn compact(world: &mut World) -> Result<(), Stop> {
     world.close(log).map(drop)
 }
 
-fn compact_once(world: &mut World, log: &mut Log) -> Result<(), Stop> {
+pub(super) fn compact_once(world: &mut World, log: &mut Log) -> Result<(), Stop> {
     let check = log.check_dirty(log.log_end_offset()).ok_or(Stop)?;
     let Some(cleanable) = world.step(|_| check.run_blocking(NOW))? else {
         return Ok(());

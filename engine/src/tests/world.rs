@@ -82,6 +82,11 @@ pub(super) fn config(topic: &str) -> Arc<LogConfig> {
             cleanable_ratio_min: 0.0,
             ..small
         },
+        "synced" | "also-synced" => LogConfig {
+            segment_bytes_max: 1500,
+            flush_records: 1,
+            ..small
+        },
         "short" => LogConfig {
             retention_ms_max: Some(1000),
             ..small

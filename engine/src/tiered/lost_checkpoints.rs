@@ -63,6 +63,7 @@ impl Log {
         if listed <= start {
             return Ok(found);
         }
+        self.journaling.write_pending()?;
         for at in self.segments.floor(start)..=self.segments.floor(listed) {
             let (file, end) = match self.segments.sealed.get(at) {
                 Some(segment) => (segment.file_blocking()?, segment.end),

@@ -1,10 +1,11 @@
 //! Finds the partitions and segments that a path names, and what each segment must contain.
 
 use super::log_dir::LogDir;
-use super::{Finding, listed};
+use super::{Finding, Kind, listed};
 use crate::compact::batch_list::Section;
 use crate::directory::partition_files;
 use crate::index::entry::RELATIVE_OFFSET_MAX;
+use crate::journal::format::Marker;
 use crate::segment::file_name::{self, SegmentFileKind, SegmentFileName, SegmentFileStage};
 use crate::segment::sealed::modified;
 use crate::{PartitionDirectoryKind, TopicPartition, disk};
@@ -40,6 +41,8 @@ pub struct Partition {
     pub(crate) metadata_snapshots: Vec<PathBuf>,
     /// Compaction is replacing segments, or was at a crash.
     pub(crate) has_swap: bool,
+    /// The last segment may lack batches that a journal has.
+    pub(crate) marker: Option<Marker>,
     /// `None` unless it is a current log.
     pub(crate) name: Option<TopicPartition>,
     pub(crate) log_dir: Arc<LogDir>,
@@ -136,6 +139,29 @@ impl Partition {
         Ok(found)
     }
 
+    /// Says that its last records may be only in a journal, or that this journal is gone.
+    pub fn journal_finding(&self) -> Option<Finding> {
+        let marker = self.marker?;
+        let journal = self.log_dir.path.join(marker.journal.to_string());
+        let exists = |path: &Path| disk::exists(path).unwrap_or(true);
+        // A running node removes the marker first.
+        let is_lost = self.log_dir.is_formatted
+            && !exists(&journal)
+            && exists(&self.path.join(marker.to_string()));
+        let (kind, state) = match is_lost {
+            true => (Kind::Missing, ", which is missing"),
+            false => (
+                Kind::Note,
+                ". If the node is stopped, `chiplog segments replay` adds them",
+            ),
+        };
+        let cause = format!(
+            "its last records may be only in the journal {}{state}",
+            marker.journal
+        );
+        Some(Finding::new(kind, self.path.clone(), cause))
+    }
+
     /// The size of its segments.
     pub fn bytes(&self) -> u64 {
         self.segments.iter().filter_map(|it| it.bytes).sum()
@@ -159,6 +185,10 @@ impl Partition {
             .iter()
             .filter_map(|it| SegmentFileName::parse(name_of(it)))
             .collect();
+        let marker = paths
+            .iter()
+            .filter_map(|it| Marker::parse(name_of(it)))
+            .max_by_key(|it| it.segment);
         paths.retain(|it| name_of(it).ends_with(".checkpoint"));
         let (mut sizes, mut snapshots) = (BTreeMap::new(), Vec::new());
         for file in files
@@ -190,6 +220,7 @@ impl Partition {
             snapshots,
             metadata_snapshots: paths,
             has_swap: files.iter().any(|it| it.stage == SegmentFileStage::Swap),
+            marker,
             name,
             log_dir,
             findings: Vec::new(),
@@ -308,6 +339,7 @@ impl Partition {
                 .is_some_and(|it| &*it.topic != CLUSTER_METADATA);
         let may_run = log_dir.is_formatted && !is_clean;
         let end = next.or_else(|| match may_run {
+            _ if self.marker.is_some() => None,
             true => {
                 // An older checkpoint is that of an earlier log with this name.
                 let created = modified(&self.path.join(partition_files::METADATA)).ok();
@@ -371,7 +403,7 @@ impl Segment {
 }
 
 /// The directories of all logs that are not deleted.
-pub(super) fn partitions_in(log_dir: &Path) -> io::Result<Vec<PathBuf>> {
+pub(crate) fn partitions_in(log_dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = list(log_dir)?;
     paths.retain(|path| {
         let name = TopicPartition::from_directory_name(name_of(path));

@@ -141,6 +141,7 @@ impl<'a> Check<'a> {
             );
         }
         check.epochs()?;
+        check.report.findings.extend(partition.journal_finding());
         if partition.only.is_none() {
             if is_any_open && partition.log_dir.is_clean && partition.snapshots.is_empty() {
                 check.add(
@@ -348,7 +349,10 @@ impl<'a> Check<'a> {
                 partition.log_dir.path.join(LOG_STARTS),
                 cause,
             );
-        } else if self.report.lost.is_empty() && checkpointed > self.report.end {
+        } else if self.report.lost.is_empty()
+            && checkpointed > self.report.end
+            && partition.marker.is_none()
+        {
             let cause = format!(
                 "it ends at offset {}, and a checkpoint has {checkpointed}. Records are lost, unless it was just truncated or created again",
                 self.report.end

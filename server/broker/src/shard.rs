@@ -99,7 +99,7 @@ pub struct Shard {
     partitions: RefCell<TrustedKeyMap<TopicIdPartition, Rc<Partition>>>,
     owners: RefCell<PartitionOwnerTable>,
     routes: RefCell<Routes>,
-    log_writer: Rc<LogWriter>,
+    pub log_writer: Rc<LogWriter>,
     services: PerShardServiceRegistry,
     hooks: &'static [&'static dyn ReplicaRoleChangeListener],
     stopping: Cell<bool>,

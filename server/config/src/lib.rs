@@ -154,6 +154,8 @@ pub struct ServerConfig {
     pub kernel_interface: Option<ring::KernelIoInterfaceKind>,
     /// `chiplog.segment.writes=inline`: shards may wait for a disk when they append.
     pub inline_segment_writes: bool,
+    /// `chiplog.journal`.
+    pub journal: engine::journal::Setting,
     /// `chiplog.validation`: how thoroughly batches of clients are checked.
     pub validation: BatchValidationLevel,
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use engine::journal;
 use protocol::config_key::{ConfigValue, InvalidConfig};
 use protocol::ids::{BrokerId, Uuid};
 use security::properties_file::ConfigKeySourceLocations;
@@ -362,6 +363,14 @@ fn validation(values: &ValidatedConfigValues) -> BatchValidationLevel {
     }
 }
 
+fn journal(values: &ValidatedConfigValues) -> journal::Setting {
+    match values.value("chiplog.journal") {
+        ConfigValue::Text(mode) if mode == "on" => journal::Setting::On,
+        ConfigValue::Text(mode) if mode == "off" => journal::Setting::Off,
+        _ => journal::Setting::Auto,
+    }
+}
+
 fn build(
     values: ValidatedConfigValues,
     listeners: Vec<ListenerEndpoint>,
@@ -404,6 +413,7 @@ fn build(
         pin_shards: pin_shards(v),
         kernel_interface: kernel_interface(v),
         inline_segment_writes: matches!(v.value("chiplog.segment.writes"), ConfigValue::Text(how) if how == "inline"),
+        journal: journal(v),
         validation: validation(v),
         queued_max_request_bytes: unless_negative(v, "queued.max.request.bytes"),
         socket_request_max_bytes: v.count("socket.request.max.bytes"),

@@ -4,6 +4,7 @@
 //! given, and the help text. Kafka's series are named by their MBean, from which `naming` derives
 //! the name in each scheme.
 
+mod journal;
 mod tiered;
 
 use crate::definition::{
@@ -74,7 +75,7 @@ macro_rules! series {
     };
 }
 
-tiered::append_to! {
+journal::append_to! {
     // Each of these is given once for each topic, and once without a label for the whole broker.
     BytesIn = mbean_meter(TOPIC, "BytesInPerSec"), [topic],
         "Bytes that were appended as the leader.";

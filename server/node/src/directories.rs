@@ -287,6 +287,15 @@ impl LogDirectories {
         self.former_ids.contains(&id)
     }
 
+    /// Decides which directories may have journals, before their logs are loaded. Blocking.
+    pub fn configure_journals(&self, setting: engine::journal::Setting) {
+        for n in (0..self.for_partitions).filter(|n| self.is_usable(*n)) {
+            if let Err(error) = self.all[n].configure_journals(setting) {
+                tracing::warn!(%error, "a log directory gets no journal until the next start");
+            }
+        }
+    }
+
     /// The state of the directory with this index.
     pub fn health_at(&self, n: usize) -> &engine::LogDirectoryHealth {
         self.all[n].health()

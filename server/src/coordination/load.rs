@@ -51,20 +51,25 @@ pub async fn replay<C: HostedCoordinatorStateMachine>(
         scratch: Vec::new(),
     };
     while let Some(read) = loading.plan()? {
-        let slice = match read {
-            LogRead::Ready(slice) => slice,
-            LogRead::Pending(plan) => plan.run().await?,
+        let bytes = match read {
+            Read::Memory(tail) => Vec::from_iter(tail.into_pieces()).concat().into(),
+            Read::File(read) => read.run().await?.bytes().await?.freeze(),
         };
-        if slice.is_empty() {
+        if bytes.is_empty() {
             // The records were removed by compaction. New ones may have been appended since.
             loading.next = loading.planned_to;
             continue;
         }
-        let bytes = slice.bytes().await?.freeze();
         loading.replay_chunk(&bytes)?;
         ring::yield_to_end_of_turn().await;
     }
     Ok(loading.records)
+}
+
+enum Read {
+    /// On a full disk, batches that are pending in a journal can be read only from there.
+    Memory(engine::TailSlice),
+    File(LogRead),
 }
 
 struct CoordinatorLoader<'a, C: HostedCoordinatorStateMachine> {
@@ -78,7 +83,7 @@ struct CoordinatorLoader<'a, C: HostedCoordinatorStateMachine> {
 
 impl<C: HostedCoordinatorStateMachine> CoordinatorLoader<'_, C> {
     /// Returns the next read, or `None` at the end of the log.
-    fn plan(&mut self) -> Result<Option<LogRead>, CoordinatorLoadError> {
+    fn plan(&mut self) -> Result<Option<Read>, CoordinatorLoadError> {
         if self.driver.has_ended() {
             return Ok(None);
         }
@@ -95,7 +100,10 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorLoader<'_, C> {
             bytes_max: CHUNK_BYTES,
             min_one_batch: true,
         };
-        let read = log.read(from).map(Some);
+        if let Some(tail) = log.read_tail(&from) {
+            return Ok(Some(Read::Memory(tail)));
+        }
+        let read = log.read(from).map(|it| Some(Read::File(it)));
         read.map_err(|error| CoordinatorLoadError::NoLog(error.code().name()))
     }
 

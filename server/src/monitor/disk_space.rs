@@ -44,16 +44,18 @@ impl DiskSpaceByLogDir {
                 stalled_for,
             );
             let health = node.directories.health_at(n);
-            samples.add(
-                MetricSeries::VerifiedBytes,
-                &labels,
-                health.verified_bytes.load(Relaxed),
-            );
-            samples.add(
-                MetricSeries::DamagedSegments,
-                &labels,
-                health.damaged_segments.load(Relaxed),
-            );
+            let journals = &health.journals;
+            for (series, value) in [
+                (MetricSeries::VerifiedBytes, &health.verified_bytes),
+                (MetricSeries::DamagedSegments, &health.damaged_segments),
+                (MetricSeries::JournalSizeBytes, &journals.size_bytes),
+                (MetricSeries::JournalUsedBytes, &journals.used_bytes),
+                (MetricSeries::JournalPendingBytes, &journals.pending_bytes),
+                (MetricSeries::JournalEntries, &journals.entries),
+                (MetricSeries::JournalOverflows, &journals.overflows),
+            ] {
+                samples.add(series, &labels, value.load(Relaxed));
+            }
             let measured = self.lock().get(path).copied();
             if let Some(space) = measured {
                 samples.add(

@@ -84,13 +84,17 @@ pub(super) fn note_log_ends(
         };
         let (name, end) = (log.topic_partition(), log.log_end_offset());
         let directory = node.directories.id_of(log);
+        let is_without_reboot = last_run.without_reboot.contains(&directory);
+        // An ordinary power loss leaves gaps in a journal that is not synced.
+        let has_lost_journal =
+            log.has_lost_journal() && (is_without_reboot || log.config().flush_records <= 1);
         let found = FoundLog {
             end,
             committed: (node.directories.initial_high_watermark(log)).filter(|it| *it > end),
             had_records: node.directories.had_records(name),
             is_put_back: assigned.is_put_back,
-            is_copied: last_run.copied.contains(&directory),
-            is_without_reboot: last_run.without_reboot.contains(&directory),
+            is_copied: last_run.copied.contains(&directory) || has_lost_journal,
+            is_without_reboot,
         };
         let min_insync_replicas = || node.topic_settings(image, &name.topic).min_insync_replicas;
         let is_older = match is_compared {
@@ -134,7 +138,7 @@ struct FoundLog {
     had_records: bool,
     /// Its directory is from a backup.
     is_put_back: bool,
-    /// Its directory is in [`LastRun::copied`].
+    /// Its directory is in [`LastRun::copied`], or it may lack its last records like such a copy, since a journal was lost.
     is_copied: bool,
     /// Its directory is in [`LastRun::without_reboot`].
     is_without_reboot: bool,

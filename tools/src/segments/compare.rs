@@ -33,6 +33,12 @@ pub(super) fn run(options: &Options, out: &mut dyn Write) -> io::Result<Status> 
     );
     let found = compare([&first, &second], &mut |bytes| bar.advance(bytes))?;
     drop(bar);
+    for finding in [&first, &second]
+        .into_iter()
+        .filter_map(Partition::journal_finding)
+    {
+        super::print(&finding, &mut client::terminal::stderr())?;
+    }
     let status = found.difference.map_or(Status::Sound, |_| Status::Damaged);
     if options.json {
         let replicas = found

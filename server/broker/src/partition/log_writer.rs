@@ -1,5 +1,6 @@
 //! Writes the queued appends of all partitions of a shard. At the end of a turn it starts one write for each log, and it
-//! completes those of a disk together, so that their responses and the fetches that they wake need one pass.
+//! completes those of a disk together, so that their responses and the fetches that they wake need one pass. Under load
+//! the small ones are entries of one write to a journal (`engine/journal`).
 //!
 //! One task does that for the whole shard. Only a write with more steps than adding batches, such as a roll, gets a task
 //! of its own. Invariant: a partition is here only while its `Writer` is busy, and only once.
@@ -10,6 +11,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
+use engine::journal::{Durability, Journals};
 use engine::log::Log;
 use engine::{CompletedAppend, RunningLogWrite};
 use node::clock;
@@ -28,6 +30,7 @@ pub struct LogWriter {
     queued: RefCell<Vec<Rc<Partition>>>,
     added: LocalNotify,
     is_running: Cell<bool>,
+    pub journals: Journals,
     /// Empty lists that the partitions use in turn.
     pub(super) spare_appends: Cell<Vec<CompletedAppend>>,
     pub(super) spare_completed: Cell<Completed>,
@@ -35,9 +38,10 @@ pub struct LogWriter {
 
 type Writes = Vec<(Rc<Partition>, RunningLogWrite)>;
 
-/// Writes of one turn to one disk. The kernel makes them in order.
+/// Writes of one turn to one disk: to its segments, which the kernel makes in order, or to one kind of journal.
 struct Group {
     disk: MountedFileSystem,
+    journal: Option<Durability>,
     bytes: usize,
     writes: Writes,
     _pending: PendingWrite,
@@ -65,8 +69,12 @@ impl LogWriter {
         let (mut in_flight, mut partitions) = (InFlight::default(), Vec::new());
         loop {
             let complete = poll_fn(|context| {
+                self.journals.complete(context, node::metrics::record_flush);
                 in_flight.complete(context);
-                Poll::<()>::Pending
+                match self.journals.can_submit() {
+                    true => Poll::Ready(()),
+                    false => Poll::Pending,
+                }
             });
             let added = async {
                 while self.queued.borrow().is_empty() {
@@ -77,6 +85,7 @@ impl LogWriter {
             ring::yield_to_end_of_turn().await;
             std::mem::swap(&mut partitions, &mut self.queued.borrow_mut());
             in_flight.start(&mut partitions);
+            self.journals.submit();
         }
     }
 }
@@ -92,13 +101,15 @@ impl InFlight {
                 ring::spawn(async move { partition.run_write(write).await });
                 continue;
             }
-            let disk = write.disk();
-            let has_room = |it: &Group| it.disk == disk && it.bytes < GROUP_BYTES_MAX;
+            let (disk, journal) = (write.disk(), write.journal());
+            let has_room =
+                |it: &Group| it.disk == disk && it.journal == journal && it.bytes < GROUP_BYTES_MAX;
             let open = self.groups[earlier..].iter().rposition(has_room);
             let at = open.map_or(self.groups.len(), |at| earlier + at);
             if open.is_none() {
                 self.groups.push(Group {
                     disk,
+                    journal,
                     bytes: 0,
                     writes: self.spare.pop().unwrap_or_default(),
                     _pending: disk.begin_write(ring::timer::now()),

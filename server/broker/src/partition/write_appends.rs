@@ -48,7 +48,7 @@ impl Partition {
                 return Some(release);
             }
             if log.has_queued() {
-                return log.start_write(now);
+                return log.start_write_with(&self.log_writer.journals, now);
             }
         }
         state.writer.end();

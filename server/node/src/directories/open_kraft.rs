@@ -158,7 +158,7 @@ impl KraftLogDirOpener {
     ) -> Result<Option<PathBuf>, LogDirectoriesError> {
         let survey = survey(config);
         let with_log = &survey.directories[survey.check_formatted()?.1];
-        let _locked = LogDirectory::open(&with_log.path)?;
+        let _locked = LogDirectory::open_among(&with_log.path, &config.log_dirs)?;
         match with_log.found().map(|it| &it.metadata_log) {
             Some(MetadataLogPresenceOnDisk::None) => {
                 discard::replace_missing(&with_log.path).map(|()| None)
@@ -273,7 +273,7 @@ fn open(
         let (path, source) = (found.path.clone(), io::Error::other(found.describe()));
         return Err(LogDirectoriesError::Io { path, source });
     };
-    let mut directory = LogDirectory::open(&found.path)?;
+    let mut directory = LogDirectory::open_among(&found.path, &config.log_dirs)?;
     directory.keep_strays_restorable();
     let id = identity.directory_id.unwrap_or_else(random_uuid);
     claim(
@@ -287,6 +287,10 @@ fn open(
 }
 
 impl LogDirsScanResult {
+    pub(super) fn paths(&self) -> Vec<PathBuf> {
+        self.directories.iter().map(|it| it.path.clone()).collect()
+    }
+
     /// Returns the cluster id, and the index of the directory for the metadata log.
     fn check_formatted(&self) -> Result<(String, usize), LogDirectoriesError> {
         self.reject_overlaps()?;

@@ -182,7 +182,7 @@ impl StandaloneLogDirOpener {
     /// or that of the metadata log.
     fn open(&mut self, n: usize) -> Result<(), LogDirectoriesError> {
         let is_needed = self.survey.log_dirs == 1 || n == self.decision.metadata;
-        match LogDirectory::open(&self.survey.directories[n].path) {
+        match LogDirectory::open_among(&self.survey.directories[n].path, &self.survey.paths()) {
             Ok(directory) => self.opened[n] = Some(directory),
             Err(LogDirectoryError::Io { path, source }) if !is_needed => {
                 tracing::error!(

@@ -98,7 +98,7 @@ impl ZkModeLogDirOpener {
     /// Creates and locks the directories. Fails if another process uses one, or if none can be used.
     pub fn lock(&mut self) -> Result<(), LogDirectoriesError> {
         for found in &self.survey.directories[..self.survey.log_dirs] {
-            match LogDirectory::open(&found.path) {
+            match LogDirectory::open_among(&found.path, &self.survey.paths()) {
                 Err(error @ LogDirectoryError::InUse { .. }) => return Err(error.into()),
                 Err(error) if self.survey.log_dirs == 1 => return Err(error.into()),
                 opened => self.locked.push(opened),

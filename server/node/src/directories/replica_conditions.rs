@@ -277,7 +277,7 @@ impl LogDirectories {
             recovery_point: checkpoint.and_then(|it| it.recovery_point).or(closed_at),
             was_clean: self.all[n].was_clean(),
             is_in_older_copy: older_copies[n],
-            was_incomplete: before.incomplete.contains(partition),
+            was_incomplete: before.incomplete.contains(partition) || log.has_lost_journal(),
         }
     }
 }

@@ -1,0 +1,165 @@
+//! Decides whether the batches of a write go to a journal or to their segment, and what a journal needs in the second case.
+//!
+//! A segment is attached by a write that still goes to its file, and detached before it is closed or cut.
+
+use crate::append::in_flight::InFlightWrite;
+use crate::append::write_buffers::Pieces;
+use crate::journal::Durability;
+use crate::journal::attachment::{Attached, Attachment, Batches};
+use crate::journal::writer::{EntryWrite, Journal};
+use crate::log::Log;
+use protocol::ids::{Offset, TimestampMs};
+use ring::DiskCallKind;
+use std::io;
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// The time after which a log tries again to create a marker.
+const ATTACH_RETRY_MS: i64 = 60_000;
+
+/// A log's part in journals.
+#[derive(Debug, Default)]
+pub(crate) struct Journaling {
+    /// That of the active segment.
+    attached: Option<Attached>,
+    mean_write_bytes: usize,
+    /// The last consecutive offsets that a synced journal has taken.
+    synced: Range<Offset>,
+    attach_failed_at: Option<TimestampMs>,
+}
+
+pub(super) enum Route {
+    Journal(Rc<Journal>),
+    Segment(Option<JournalStep>),
+}
+
+/// What a write does for a journal besides its batches.
+#[derive(Debug)]
+pub(super) enum JournalStep {
+    /// Before anything else is written to the log's files.
+    Prepare(Arc<Attachment>),
+    /// After the batches, so that the flush for them also syncs the marker's name.
+    Attach(Attached),
+}
+
+impl Journaling {
+    /// Counts a write, and returns the mean size of about the last eight.
+    pub(crate) fn mean_with(&mut self, bytes: usize) -> usize {
+        self.mean_write_bytes = (7 * self.mean_write_bytes + bytes) / 8;
+        self.mean_write_bytes
+    }
+
+    pub(crate) fn attachment(&self) -> Option<&Arc<Attachment>> {
+        self.attached.as_ref().map(|it| &it.0)
+    }
+
+    /// The attachment, if the file lacks some of its batches. A plan that reads the file writes them first.
+    pub(crate) fn unwritten(&self) -> Option<Arc<Attachment>> {
+        let has_pending = |it: &&Arc<Attachment>| !it.pending().is_stored(Durability::Written);
+        self.attachment().filter(has_pending).cloned()
+    }
+
+    /// The same for a blocking call.
+    pub(crate) fn write_pending(&self) -> io::Result<()> {
+        self.attachment().map_or(Ok(()), |it| it.write())
+    }
+
+    /// See [`Attachment::detach`].
+    pub(crate) fn detach(&mut self) -> io::Result<()> {
+        self.attachment().map_or(Ok(()), |it| it.detach())?;
+        *self = Self::default();
+        Ok(())
+    }
+}
+
+impl JournalStep {
+    /// The threads for [`JournalStep::prepare`].
+    pub(super) fn kind(attachment: &Attachment) -> DiskCallKind {
+        match attachment.is_closed() && attachment.durability == Durability::Synced {
+            true => DiskCallKind::Sync,
+            false => DiskCallKind::Write,
+        }
+    }
+
+    /// Blocking.
+    pub(super) fn prepare(attachment: &Attachment) -> io::Result<()> {
+        match attachment.is_closed() {
+            true => attachment.detach(),
+            false => attachment.write(),
+        }
+    }
+}
+
+impl Log {
+    /// `journal` is one that would take the batches.
+    pub(super) fn route(&self, write: &InFlightWrite, journal: Option<Rc<Journal>>) -> Route {
+        let Some(attachment) = self.journaling.attachment() else {
+            let failed_at = self.journaling.attach_failed_at;
+            let is_due = failed_at.is_none_or(|at| (write.now.0 - at.0).abs() >= ATTACH_RETRY_MS);
+            let journal = journal.filter(|_| is_due);
+            return Route::Segment(journal.map(|it| JournalStep::Attach(it.attach(self))));
+        };
+        match journal {
+            Some(journal) if journal.has(attachment) => return Route::Journal(journal),
+            None if write.rolls_to.is_none() => {}
+            _ => attachment.close(),
+        }
+        Route::Segment(self.step_before_file())
+    }
+
+    pub(super) fn step_before_file(&self) -> Option<JournalStep> {
+        let closed = self.journaling.attachment().filter(|it| it.is_closed());
+        let due = closed.cloned().or_else(|| self.journaling.unwritten());
+        due.map(JournalStep::Prepare)
+    }
+
+    /// Adds the batches of a write to the journal that [`Log::route`] has returned.
+    pub(super) fn add_entry(&self, journal: Rc<Journal>, mut pieces: Pieces) -> EntryWrite {
+        let attachment = self.journaling.attachment().expect("it is attached");
+        let batches = Batches {
+            position: self.segments.active.file.end(),
+            offset: self.log_end,
+            bytes: match pieces.len() {
+                1 => pieces.remove(0),
+                _ => pieces.concat().into(),
+            },
+        };
+        journal.add(attachment.clone(), batches)
+    }
+
+    /// A write to the segment has ended, and perhaps tried to attach it.
+    pub(super) fn update_attachment(
+        &mut self,
+        attached: Option<io::Result<Attached>>,
+        now: TimestampMs,
+    ) {
+        let own = &mut self.journaling;
+        self.flush.new_names |= own.attached.take_if(|it| it.0.is_detached()).is_some();
+        match attached {
+            None => {}
+            Some(Ok(attached)) => (own.attached, self.flush.new_names) = (Some(attached), true),
+            Some(Err(error)) => {
+                tracing::warn!(%error, "a log cannot use the journal; trying again in a minute");
+                own.attach_failed_at = Some(now);
+            }
+        }
+    }
+
+    /// A synced journal has the records from `first` to the end of the log.
+    pub(super) fn on_synced_entry(&mut self, first: Offset) {
+        let synced = &mut self.journaling.synced;
+        if synced.end != first {
+            synced.start = first;
+        }
+        synced.end = self.log_end;
+        self.extend_recovery_point();
+    }
+
+    /// The entries of a synced journal count once all records before them are durable.
+    pub(super) fn extend_recovery_point(&mut self) {
+        if self.journaling.synced.contains(&self.recovery_point) {
+            self.recovery_point = self.journaling.synced.end;
+        }
+    }
+}

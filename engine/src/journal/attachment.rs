@@ -1,0 +1,250 @@
+//! Ties an active segment to a journal: its marker on disk, and its pending bytes in memory.
+//!
+//! The shard adds and reads pending bytes. Helper threads write them, for a pass or for anything that needs the file, so
+//! the log's own writes need not know of passes. The only lock that the shard takes is never held during a system call.
+//!
+//! Invariants: the pending batches are consecutive, and begin where the complete ones in the file end; nothing else is
+//! written to the file while there are any.
+
+use super::Durability;
+use super::format::Marker;
+use crate::append::write::is_transient;
+use crate::directory::health::LogDirectoryHealth;
+use crate::disk;
+use crate::disk::atomic_file;
+use crate::log::Log;
+use bytes::Bytes;
+use protocol::ids::{Offset, Position};
+use ring::file::File;
+use std::io::{self, IoSlice};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+/// Tools that clean up remove empty files.
+const MARKER_TEXT: &[u8] = b"The last records of this partition may be only in a journal of its log directory.\n\
+    Do not delete this file. A start of the node, or `chiplog segments replay`, completes the segment.\n";
+
+#[derive(Debug)]
+pub(crate) struct Attachment {
+    pub(crate) marker: Marker,
+    pub(crate) durability: Durability,
+    pending: Mutex<Pending>,
+    /// It takes no more entries, and is to be detached.
+    is_closed: AtomicBool,
+    is_detached: AtomicBool,
+    marker_path: PathBuf,
+    file: File,
+    health: Arc<LogDirectoryHealth>,
+    /// Held while the file or the marker is written.
+    writing: Mutex<()>,
+    /// Held during a sync: of two at once, only one would get an error.
+    syncing: Mutex<()>,
+}
+
+/// A log's reference. If the log is dropped or replaced, the journal detaches the segment.
+#[derive(Debug)]
+pub(crate) struct Attached(pub(crate) Arc<Attachment>);
+
+/// The batches of one entry.
+#[derive(Debug)]
+pub(crate) struct Batches {
+    pub(crate) position: Position,
+    /// The end of the log before them.
+    pub(crate) offset: Offset,
+    pub(crate) bytes: Bytes,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Pending {
+    /// They are being written, or that has failed.
+    older: Option<Arc<Vec<Batches>>>,
+    newer: Vec<Batches>,
+    /// The end of the last entry.
+    end: Position,
+    /// All entries before it are on the device.
+    synced: Position,
+}
+
+impl Attachment {
+    /// For the log's active segment. It takes entries after [`Attachment::create_marker`].
+    pub(super) fn new(log: &Log, marker: Marker, durability: Durability) -> Self {
+        Self {
+            marker,
+            durability,
+            pending: Mutex::default(),
+            is_closed: AtomicBool::new(false),
+            is_detached: AtomicBool::new(false),
+            marker_path: log.directory.join(marker.to_string()),
+            file: log.segments.active.file.shared().clone(),
+            health: log.health.clone(),
+            writing: Mutex::default(),
+            syncing: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn pending(&self) -> MutexGuard<'_, Pending> {
+        self.pending.lock().expect("lock poisoned")
+    }
+
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn is_detached(&self) -> bool {
+        self.is_detached.load(Ordering::Acquire)
+    }
+
+    /// The log's next flush makes its name durable. Blocking.
+    pub(crate) fn create_marker(&self) -> io::Result<()> {
+        let _writing = self.writing.lock().expect("lock poisoned");
+        if self.is_closed() {
+            return Ok(());
+        }
+        let marker = disk::create(&self.marker_path)?;
+        disk::write_at(&marker, MARKER_TEXT, 0)?;
+        match self.durability {
+            Durability::Written => Ok(()),
+            Durability::Synced => disk::sync_all(&marker),
+        }
+    }
+
+    /// Writes the bytes that are pending now. If the disk lacks space, they stay pending. Blocking.
+    pub(crate) fn write(&self) -> io::Result<()> {
+        let _writing = self.writing.lock().expect("lock poisoned");
+        let end = self.pending().end;
+        loop {
+            self.require_online()?;
+            let Some(list) = self.pending().next_write(end) else {
+                return Ok(());
+            };
+            let mut slices = Vec::from_iter(list.iter().map(|it| IoSlice::new(&it.bytes)));
+            match disk::write_vectored_at(&self.file, &mut slices, list[0].position.0.into()) {
+                Ok(()) => self.pending().older = None,
+                Err(error) if is_transient(&error) => return Err(error),
+                Err(error) => return Err(self.fail(error)),
+            }
+        }
+    }
+
+    /// Also syncs the file. Blocking.
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        let _syncing = self.syncing.lock().expect("lock poisoned");
+        let end = self.pending().end;
+        self.write()?;
+        disk::sync_data(&self.file).map_err(|error| self.fail(error))?;
+        self.pending().synced = end;
+        Ok(())
+    }
+
+    /// Lets the segment keep its present entries as `durability` asks, without the journal. Blocking.
+    pub(crate) fn store(&self, durability: Durability) -> io::Result<()> {
+        let is_stored = self.pending().is_stored(durability);
+        match durability {
+            _ if is_stored => Ok(()),
+            Durability::Written => self.write(),
+            Durability::Synced => self.sync(),
+        }
+    }
+
+    /// Completes the segment and removes the marker. No entry may be in flight. The partition's directory must be synced
+    /// before the segment is cut or replaced, since a power loss could bring the marker back. Blocking.
+    pub(crate) fn detach(&self) -> io::Result<()> {
+        self.close();
+        self.store(self.durability)?;
+        let _writing = self.writing.lock().expect("lock poisoned");
+        if !self.is_detached() {
+            self.require_online()?;
+            atomic_file::remove(&self.marker_path)?;
+            self.is_detached.store(true, Ordering::Release);
+        }
+        Ok(())
+    }
+
+    /// Nothing reads the logs of a failed directory, and the other disks need the memory. Its marker stays.
+    pub(super) fn free_if_offline(&self) {
+        if self.require_online().is_err() {
+            let mut pending = self.pending();
+            (pending.older, pending.newer) = (None, Vec::new());
+        }
+    }
+
+    fn require_online(&self) -> io::Result<()> {
+        match self.health.failure() {
+            Some(reason) => Err(io::Error::other(format!("the log is offline: {reason}"))),
+            None => Ok(()),
+        }
+    }
+
+    /// The result is never transient, whatever the number of `error` was.
+    fn fail(&self, error: io::Error) -> io::Error {
+        let reason = error.to_string();
+        if self.health.fail(&reason) {
+            tracing::error!(
+                directory = %self.health.journals.directory().display(),
+                reason,
+                "log directory is offline: its partitions are no longer available; check the disk and restart"
+            );
+        }
+        io::Error::other(reason)
+    }
+}
+
+impl Drop for Attached {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+impl Pending {
+    /// The journal has these batches.
+    pub(super) fn push(&mut self, batches: Batches) {
+        self.end = batches.position + batches.bytes.len() as u32;
+        self.newer.push(batches);
+    }
+
+    /// Whether the segment keeps all entries as `durability` asks.
+    pub(crate) fn is_stored(&self, durability: Durability) -> bool {
+        match durability {
+            Durability::Written => self.older.is_none() && self.newer.is_empty(),
+            Durability::Synced => self.synced == self.end,
+        }
+    }
+
+    /// The file has all batches before these.
+    pub(crate) fn first(&self) -> Option<&Batches> {
+        self.older().first().or(self.newer.first())
+    }
+
+    /// The entries from the one with `offset` on; `None` if that offset is in the file.
+    pub(crate) fn since(&self, offset: Offset) -> Option<impl Iterator<Item = &Batches>> {
+        let find = |list: &[Batches]| {
+            list.partition_point(|it| it.offset <= offset)
+                .checked_sub(1)
+        };
+        let (older, newer) = match find(&self.newer) {
+            Some(at) => (&[][..], &self.newer[at..]),
+            None => (&self.older()[find(self.older())?..], &self.newer[..]),
+        };
+        Some(older.iter().chain(newer))
+    }
+
+    fn older(&self) -> &[Batches] {
+        self.older.as_deref().map_or(&[], Vec::as_slice)
+    }
+
+    /// The oldest batches, unless the file has all before `end`.
+    fn next_write(&mut self, end: Position) -> Option<Arc<Vec<Batches>>> {
+        self.first().filter(|it| it.position < end)?;
+        let older = self.older.get_or_insert_with(|| {
+            // The shard will probably add as many again.
+            let next = Vec::with_capacity(self.newer.len().next_power_of_two().min(1024));
+            Arc::new(std::mem::replace(&mut self.newer, next))
+        });
+        Some(older.clone())
+    }
+}

@@ -1,0 +1,207 @@
+//! Journal 1: the names of journals and markers, and the bytes of records. docs/on_disk_format.md has the layout. Pure.
+
+use super::Durability;
+use bytes::{Buf, BufMut, BytesMut};
+use protocol::checksum::crc32c;
+use protocol::ids::{Offset, Position};
+use std::fmt;
+
+const PREFIX: &str = "chiplog.journal.";
+const VERSION: u16 = 1;
+pub(crate) const HEADER_BYTES: usize = 40;
+pub(crate) const ENTRY_HEADER_BYTES: usize = 12;
+/// The id and the CRC come first.
+const COVERED_FROM: usize = 12;
+pub(crate) const PAGE_BYTES: u64 = 4096;
+const ALIGNMENT_MIN: usize = 8;
+
+/// A random number. Each record begins with it, so no client can send bytes that look like a record.
+/// It prints as the name of the journal's file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct JournalId(pub(crate) u64);
+
+/// The name of a file in a partition's directory, which says that a journal's entries with a number belong to a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Marker {
+    pub(crate) journal: JournalId,
+    pub(crate) number: u32,
+    pub(crate) segment: Offset,
+}
+
+/// Positions count all bytes that the journal has ever had.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Header {
+    pub(crate) durability: Durability,
+    pub(crate) file_bytes: u32,
+    pub(crate) position: u64,
+    /// The segments have the entries of all records before this position.
+    pub(crate) checkpoint: u64,
+}
+
+/// Whole batches, and their place in the segment of the marker with `number`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Entry<'a> {
+    pub(crate) number: u32,
+    pub(crate) position: Position,
+    pub(crate) batches: &'a [u8],
+}
+
+/// What a replay needs of a journal's file.
+#[derive(Debug, Default)]
+pub(crate) struct Contents<'a> {
+    /// Those from the checkpoint on, oldest first.
+    pub(crate) entries: Vec<Entry<'a>>,
+    pub(crate) is_synced: bool,
+    /// Records other than the last one may be missing.
+    pub(crate) is_damaged: bool,
+}
+
+struct Record<'a> {
+    version: u16,
+    header: Header,
+    entries: &'a [u8],
+}
+
+impl JournalId {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let id = Self(u64::from_str_radix(name.strip_prefix(PREFIX)?, 16).ok()?);
+        (id.to_string() == name).then_some(id)
+    }
+}
+
+impl fmt::Display for JournalId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{PREFIX}{:016x}", self.0)
+    }
+}
+
+impl Marker {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let mut parts = name.rsplitn(3, '.');
+        let marker = Self {
+            segment: Offset(parts.next()?.parse().ok()?),
+            number: parts.next()?.parse().ok()?,
+            journal: JournalId::parse(parts.next()?)?,
+        };
+        (marker.to_string() == name).then_some(marker)
+    }
+}
+
+impl fmt::Display for Marker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}.{}", self.journal, self.number, self.segment)
+    }
+}
+
+impl Header {
+    /// Fills the first [`HEADER_BYTES`] of a record, which are followed by its entries.
+    pub(crate) fn seal(&self, id: JournalId, record: &mut [u8]) {
+        let bytes = record.len() as u32;
+        let (mut first, covered) = record.split_at_mut(COVERED_FROM);
+        let mut fields = &mut *covered;
+        fields.put_u32(bytes);
+        fields.put_u16(VERSION);
+        fields.put_u16((self.durability == Durability::Synced).into());
+        fields.put_u32(self.file_bytes);
+        fields.put_u64(self.position);
+        fields.put_u64(self.checkpoint);
+        first.put_u64(id.0);
+        first.put_u32(crc32c(covered));
+    }
+
+    /// The position of the record after this one, which has `bytes`. A synced record shares no page with the next,
+    /// whose torn write could otherwise damage it.
+    pub(crate) fn next(&self, bytes: usize) -> u64 {
+        let alignment = match self.durability {
+            Durability::Written => ALIGNMENT_MIN as u64,
+            Durability::Synced => PAGE_BYTES,
+        };
+        (self.position).saturating_add((bytes as u64).next_multiple_of(alignment))
+    }
+}
+
+impl<'a> Entry<'a> {
+    pub(crate) fn encode(&self, record: &mut BytesMut) {
+        record.put_u32(self.number);
+        record.put_u32(self.position.0);
+        record.put_u32(self.batches.len() as u32);
+        record.extend_from_slice(self.batches);
+    }
+
+    fn split_off(rest: &mut &'a [u8]) -> Option<Self> {
+        let (mut header, after) = rest.split_at_checked(ENTRY_HEADER_BYTES)?;
+        let (number, position) = (header.get_u32(), Position(header.get_u32()));
+        let batches;
+        (batches, *rest) = after.split_at_checked(header.get_u32() as usize)?;
+        Some(Self {
+            number,
+            position,
+            batches,
+        })
+    }
+}
+
+impl<'a> Contents<'a> {
+    /// Finds the intact records anywhere in the file. The error is the version of a record that this release cannot read.
+    pub(crate) fn of(id: JournalId, file: &'a [u8]) -> Result<Self, u16> {
+        let (mut records, mut rest) = (Vec::new(), file);
+        while !rest.is_empty() {
+            let record = Record::parse(id, rest);
+            let bytes = record.as_ref().map_or(1, Record::bytes);
+            rest = &rest[bytes.next_multiple_of(ALIGNMENT_MIN).min(rest.len())..];
+            records.extend(record);
+        }
+        if let Some(other) = records.iter().find(|it| it.version != VERSION) {
+            return Err(other.version);
+        }
+        records.sort_by_key(|it| it.header.position);
+        // A journal is created with a record.
+        let Some(last) = records.last().map(|it| it.header) else {
+            return Ok(Self {
+                is_damaged: true,
+                ..Self::default()
+            });
+        };
+        let mut contents = Self {
+            entries: Vec::new(),
+            is_synced: last.durability == Durability::Synced,
+            is_damaged: file.len() < last.file_bytes as usize,
+        };
+        records.retain(|it| it.header.position >= last.checkpoint);
+        let mut expected = last.checkpoint;
+        for record in records {
+            let mut rest = record.entries;
+            (contents.entries).extend(std::iter::from_fn(|| Entry::split_off(&mut rest)));
+            contents.is_damaged |= record.header.position != expected || !rest.is_empty();
+            expected = record.header.next(record.bytes());
+        }
+        Ok(contents)
+    }
+}
+
+impl<'a> Record<'a> {
+    fn parse(id: JournalId, bytes: &'a [u8]) -> Option<Self> {
+        let mut fields = bytes
+            .get(..HEADER_BYTES)?
+            .strip_prefix(&id.0.to_be_bytes())?;
+        let (crc, end) = (fields.get_u32(), fields.get_u32() as usize);
+        let entries = bytes.get(HEADER_BYTES..end)?;
+        (crc32c(&bytes[COVERED_FROM..end]) == crc).then(|| Self {
+            version: fields.get_u16(),
+            header: Header {
+                durability: match fields.get_u16() {
+                    0 => Durability::Written,
+                    _ => Durability::Synced,
+                },
+                file_bytes: fields.get_u32(),
+                position: fields.get_u64(),
+                checkpoint: fields.get_u64(),
+            },
+            entries,
+        })
+    }
+
+    fn bytes(&self) -> usize {
+        HEADER_BYTES + self.entries.len()
+    }
+}

@@ -1,0 +1,205 @@
+//! Logs that write through small journals, with the steps of a shard made one at a time.
+
+mod cases;
+mod random;
+
+use super::world::{Stop, World, keyed};
+use super::*;
+use crate::append::flush::LogFlushScope;
+use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
+use crate::journal::Durability::{self, Synced, Written};
+use crate::journal::passes::Pace;
+use crate::journal::writer::Journal;
+use crate::journal::{Limits, Setting, replay_offline};
+use protocol::ids::BrokerId;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+const LIMITS: Limits = Limits {
+    ring_bytes: 40 << 10,
+    record_bytes_max: 8 << 10,
+};
+
+struct Shard {
+    logs: Vec<Log>,
+    journals: Vec<Rc<Journal>>,
+}
+
+impl Shard {
+    /// Each log has one batch, and is attached by its next write.
+    fn start(world: &mut World, topics: &[&str]) -> Result<Self, Stop> {
+        let identity = MetaProperties {
+            version: MetaPropertiesVersion::V1,
+            node_id: Some(BrokerId(1)),
+            cluster_id: Some("cluster".to_owned()),
+            directory_id: None,
+            others: Default::default(),
+        };
+        world.open()?;
+        world.step(|it| it.directory().write_identity(&identity))?;
+        world.step(|it| it.directory().configure_journals(Setting::Auto))?;
+        let mut shard = Self {
+            logs: topics
+                .iter()
+                .map(|it| world.create(it))
+                .collect::<Result<_, _>>()?,
+            journals: Vec::new(),
+        };
+        shard.create_journals(world)?;
+        shard.turns(world, 1)?;
+        Ok(shard)
+    }
+
+    fn create_journals(&mut self, world: &mut World) -> Result<(), Stop> {
+        for log in &self.logs {
+            let durability = durability_of(log);
+            if self.journal(durability).is_none() {
+                let created = world.step(|_| log.health.journals.create(durability, LIMITS))?;
+                world.step(|_| log.health.journals.check(created.id, LIMITS))?;
+                let journal = Journal::new(created, durability, LIMITS, log.health.clone());
+                self.journals.push(Rc::new(journal));
+            }
+        }
+        Ok(())
+    }
+
+    fn journal(&self, durability: Durability) -> Option<Rc<Journal>> {
+        self.journals
+            .iter()
+            .find(|it| it.durability == durability)
+            .cloned()
+    }
+
+    fn journal_file(&self) -> PathBuf {
+        self.logs[0].health.journals.path(self.journals[0].id)
+    }
+
+    /// Appends a batch to all logs in each turn, with the flushes that are due.
+    fn turns(&mut self, world: &mut World, count: usize) -> Result<(), Stop> {
+        for _ in 0..count {
+            self.turn(world, |_| true)?;
+            for log in &mut self.logs {
+                if let Some(scope) = log.flush_due() {
+                    world.flush(log, scope)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn turn(
+        &mut self,
+        world: &mut World,
+        mut is_small: impl FnMut(usize) -> bool,
+    ) -> Result<(), Stop> {
+        let (mut writes, time) = (Vec::new(), world.tick());
+        let append = keyed((time % 3) as u8, time);
+        for at in 0..self.logs.len() {
+            let journal = self.journal(durability_of(&self.logs[at]));
+            let journal = journal.filter(|it| is_small(at) && it.has_room(append.batches.len()));
+            self.logs[at].enqueue(append.clone()).map_err(|_| Stop)?;
+            writes.push(self.logs[at].plan_write(NOW, journal).unwrap());
+        }
+        let mut errors = Vec::new();
+        for (log, write) in self.logs.iter_mut().zip(writes) {
+            // One journal at a time, so that the calls have the same order in each run.
+            let journal = self
+                .journals
+                .iter()
+                .find(|it| it.durability == durability_of(log));
+            let journal = journal.filter(|_| log.in_flight.as_ref().unwrap().journal.is_some());
+            let written = run(async {
+                let mut write = write.start();
+                std::future::poll_fn(|context| {
+                    journal
+                        .inspect(|it| it.submit())
+                        .inspect(|it| it.complete(context, drop));
+                    Pin::new(&mut write).poll(context)
+                })
+                .await
+            });
+            let (offset, mut done) = (log.log_end_offset().0, Vec::new());
+            log.finish_write(written, &mut done);
+            let state = world.state(log);
+            state.flushed = log.recovery_point().0;
+            match done.pop().unwrap().1 {
+                Ok(_) => state.required.insert(offset, (offset, time)),
+                Err(error) => {
+                    errors.push(error);
+                    state.allowed.insert(offset, (offset, time))
+                }
+            };
+        }
+        errors.iter().try_for_each(|it| world.record_error(it))
+    }
+
+    /// Runs a pass of each journal that has such passes.
+    fn pass(&self, world: &mut World, durability: Durability) -> Result<(), Stop> {
+        let at_once = Pace {
+            time: Duration::from_nanos(1),
+            bytes: 1,
+        };
+        for journal in self
+            .journals
+            .iter()
+            .filter(|it| durability == Written || it.durability == Synced)
+        {
+            world.step(|_| run(journal.pass(durability, at_once)))?;
+            world.step(|_| run(journal.detach_closed()))?;
+        }
+        Ok(())
+    }
+
+    fn remove_journals(&mut self, world: &mut World) -> Result<(), Stop> {
+        let mut all = self.journals.drain(..);
+        all.try_for_each(|it| world.step(|_| run(it.remove())))
+    }
+}
+
+fn durability_of(log: &Log) -> Durability {
+    if log.config().flush_records == 1 {
+        Synced
+    } else {
+        Written
+    }
+}
+
+pub(super) fn write_and_replay(world: &mut World) -> Result<(), Stop> {
+    let mut shard = Shard::start(world, &["synced", "written"])?;
+    shard.turns(world, 2)?;
+    shard.remove_journals(world)?;
+    shard.create_journals(world)?;
+    shard.turns(world, 3)?;
+    world.flush(&mut shard.logs[1], LogFlushScope::WholeLog)?;
+    shard.pass(world, Synced)?;
+    shard.turns(world, 3)?;
+    drop(shard);
+    world.open()?;
+    world.load().map(drop)
+}
+
+/// Leaves a journal with the offsets 2 to 5, in which the record with offset 3 is damaged.
+pub(super) fn damaged_before(world: &mut World) -> Result<(), Stop> {
+    let mut shard = Shard::start(world, &["synced"])?;
+    shard.turns(world, 5)?;
+    world.checkpoint(&shard.logs[0])?;
+    flip(&shard.journal_file(), 2 * 4096 + 100);
+    world.state(&shard.logs[0]).required.split_off(&3);
+    world.directory = None;
+    Ok(())
+}
+
+pub(super) fn replay_by_command(world: &mut World) -> Result<(), Stop> {
+    let partition = world.step(|it| crate::verify::Partition::at(&it.path("synced")))?;
+    assert!(!partition.journal_finding().unwrap().is_damage());
+    world
+        .step(|it| replay_offline(it.root.path(), &[]))
+        .map(drop)
+}
+
+fn flip(file: &Path, at: usize) {
+    let mut bytes = std::fs::read(file).unwrap();
+    bytes[at] ^= 1;
+    std::fs::write(file, bytes).unwrap();
+}

@@ -1,0 +1,292 @@
+//! What readers, tools and operators see of a journal.
+
+use super::*;
+use crate::ListOffsetsQuery;
+use crate::directory::LogDirectory;
+use crate::disk::fault::{self, InjectedDiskCallFault};
+use crate::journal::format::JournalId;
+use crate::verify::{Partition, verify};
+use std::fs;
+
+const SEGMENT: &str = "00000000000000000000.log";
+
+/// The segment has the offsets 0 and 1, and the journal 2 to 5.
+fn with_pending(topic: &str) -> (World, Shard) {
+    let mut world = World::new();
+    let mut shard = Shard::start(&mut world, &[topic]).unwrap();
+    shard.turns(&mut world, 5).unwrap();
+    assert_eq!(in_file(&world, topic), 2);
+    (world, shard)
+}
+
+fn in_file(world: &World, topic: &str) -> usize {
+    let bytes = fs::read(world.path(topic).join(SEGMENT)).unwrap();
+    BatchIter::new(&bytes).map_while(Result::ok).count()
+}
+
+/// Returns the log after a kill, and the lines of that start.
+fn restart(world: &mut World) -> (Log, String) {
+    captured_log::during(|| {
+        world.open().unwrap();
+        world.load().unwrap().remove(0)
+    })
+}
+
+fn range(offsets: std::ops::Range<i64>, bytes_max: u32) -> LogReadRange {
+    LogReadRange {
+        offset: Offset(offsets.start),
+        upper_bound: Offset(offsets.end),
+        bytes_max,
+        min_one_batch: true,
+    }
+}
+
+fn fail_next_call() {
+    let full = InjectedDiskCallFault::Error(rustix::io::Errno::NOSPC.raw_os_error());
+    fault::watch(Some((0, full)));
+}
+
+#[test]
+fn a_synced_entry_needs_no_flush() {
+    let (mut world, mut shard) = with_pending("synced");
+    shard.turn(&mut world, |_| true).unwrap();
+    assert_eq!(
+        (shard.logs[0].recovery_point(), shard.logs[0].flush_due()),
+        (Offset(7), None)
+    );
+    shard.turn(&mut world, |_| false).unwrap();
+    shard.turn(&mut world, |_| true).unwrap();
+    assert_eq!(
+        shard.logs[0].recovery_point(),
+        Offset(7),
+        "the large write is not synced"
+    );
+}
+
+#[test]
+fn pending_batches_are_read_from_memory() {
+    let (world, shard) = with_pending("large");
+    let (log, ranges) = (
+        &shard.logs[0],
+        [range(2..6, 9999), range(3..5, 9999), range(4..6, 1)],
+    );
+    let tails = ranges.map(|it| Vec::from_iter(log.read_tail(&it).unwrap().into_pieces()).concat());
+    assert_eq!(in_file(&world, "large"), 2);
+    assert_eq!(tails, ranges.map(|it| read(log, it)));
+}
+
+#[test]
+fn a_read_from_the_file_ends_before_bytes_that_cannot_be_written() {
+    let (_world, shard) = with_pending("large");
+    let batches = || BatchIter::new(&read(&shard.logs[0], range(0..6, 9999))).count();
+    fail_next_call();
+    assert_eq!([batches(), batches()], [2, 6]);
+    fault::unwatch();
+}
+
+#[test]
+fn a_search_by_time_finds_pending_batches() {
+    let (_world, shard) = with_pending("large");
+    let found = run(shard.logs[0]
+        .offset_for_timestamp(ListOffsetsQuery::MaxTimestamp)
+        .run());
+    assert_eq!(found.unwrap().unwrap().offset, Offset(5));
+}
+
+#[test]
+fn no_index_points_beyond_its_segment() {
+    let (mut world, mut shard) = with_pending("large");
+    let index = world.path("large").join(SEGMENT).with_extension("index");
+    for turn in (0..).take_while(|_| fs::metadata(&index).unwrap().len() == 0) {
+        if turn % 100 == 0 {
+            shard.pass(&mut world, Written).unwrap();
+        }
+        shard.turns(&mut world, 1).unwrap();
+    }
+    assert!(in_file(&world, "large") > fs::read(&index).unwrap().len() / 8);
+    world.check();
+}
+
+#[test]
+fn a_full_journal_sends_writes_to_their_segments() {
+    let (mut world, mut shard) = with_pending("synced");
+    shard.turns(&mut world, 4).unwrap();
+    assert_eq!(in_file(&world, "synced"), 10);
+    shard.pass(&mut world, Synced).unwrap();
+    shard.turns(&mut world, 1).unwrap();
+    assert_eq!(in_file(&world, "synced"), 10);
+    world.check();
+}
+
+#[test]
+fn a_replay_does_not_undo_a_compaction() {
+    let world = &mut World::new();
+    let mut shard = Shard::start(world, &["compacted"]).unwrap();
+    shard.turns(world, 13).unwrap();
+    scenarios::compact_once(world, &mut shard.logs[0]).unwrap();
+    let compacted = offsets(&shard.logs[0]);
+    assert!(compacted.len() < 10);
+    assert_eq!(offsets(&restart(world).0), compacted);
+}
+
+#[test]
+fn a_torn_end_is_cut() {
+    let (mut world, shard) = with_pending("synced");
+    flip(&shard.journal_file(), 4 * 4096 + 100);
+    let (log, lines) = restart(&mut world);
+    assert_eq!(
+        (log.log_end_offset(), log.has_lost_journal()),
+        (Offset(5), false),
+        "{lines}"
+    );
+}
+
+#[test]
+fn damage_is_reported_with_its_offsets_and_remembered() {
+    let world = &mut World::new();
+    damaged_before(world).unwrap();
+    let loss = replay_offline(world.root.path(), &[])
+        .unwrap()
+        .losses
+        .remove(0)
+        .to_string();
+    assert!(
+        loss.contains("is damaged; lost here: offsets 3 to 5"),
+        "{loss}"
+    );
+    let log = restart(world).0;
+    assert_eq!(
+        (log.log_end_offset(), log.has_lost_journal()),
+        (Offset(3), true)
+    );
+}
+
+#[test]
+fn a_deleted_journal_is_reported() {
+    let (mut world, shard) = with_pending("large");
+    fs::remove_file(shard.journal_file()).unwrap();
+    assert!(
+        !verify(&Partition::at(&world.path("large")).unwrap(), &mut drop)
+            .unwrap()
+            .is_sound()
+    );
+    let (log, lines) = restart(&mut world);
+    assert!(
+        log.has_lost_journal() && lines.contains("is missing; records from offset 2 on"),
+        "{lines}"
+    );
+}
+
+#[test]
+fn a_partition_that_was_moved_without_its_journal_is_reported() {
+    let ((world, _shard), mut other) = (with_pending("large"), World::new());
+    fs::rename(world.path("large"), other.path("large")).unwrap();
+    let (log, lines) = restart(&mut other);
+    assert!(
+        log.has_lost_journal() && lines.contains("records from offset 2 on"),
+        "{lines}"
+    );
+}
+
+#[test]
+fn partitions_that_were_moved_within_the_node_are_replayed() {
+    let mut worlds = [with_pending("large").0, with_pending("synced").0];
+    fs::rename(worlds[0].path("large"), worlds[1].path("large")).unwrap();
+    fs::rename(worlds[1].path("synced"), worlds[0].path("synced")).unwrap();
+    let all = worlds.each_ref().map(|it| it.root.path().to_owned());
+    for (world, path) in worlds.iter_mut().zip(&all) {
+        world.directory = None;
+        world.directory = Some(LogDirectory::open_among(path, &all).unwrap());
+    }
+    for log in worlds.iter_mut().map(|it| it.load().unwrap().remove(0)) {
+        assert_eq!(
+            (log.log_end_offset(), log.has_lost_journal()),
+            (Offset(6), false)
+        );
+    }
+}
+
+#[test]
+fn tools_know_that_a_segment_may_be_incomplete() {
+    let (mut world, shard) = with_pending("synced");
+    world.checkpoint(&shard.logs[0]).unwrap();
+    world.directory = None;
+    let path = world.path("synced");
+    let report = verify(&Partition::at(&path).unwrap(), &mut drop).unwrap();
+    assert!(
+        report.is_sound() && format!("{report:?}").contains("segments replay"),
+        "{report:?}"
+    );
+    let repair = || crate::repair::Plan::new(&path, None, &mut drop).map(drop);
+    let may_lack = || crate::journal::may_lack_batches(&path.join(SEGMENT));
+    assert!(
+        may_lack()
+            && repair()
+                .unwrap_err()
+                .to_string()
+                .contains("segments replay")
+    );
+    replay_offline(world.root.path(), &[]).unwrap();
+    assert!(!may_lack() && repair().is_ok());
+}
+
+#[test]
+fn only_a_new_directory_has_journals_by_default() {
+    let are_on = |world: &mut World, setting| {
+        world.open().unwrap();
+        world.directory().configure_journals(setting).unwrap();
+        world.directory().health().journals.are_on()
+    };
+    let (mut new, mut used) = (with_pending("large").0, World::new());
+    used.open().unwrap();
+    used.create("large").unwrap();
+    let settings = [Setting::On, Setting::Off, Setting::Auto];
+    assert_eq!(settings.map(|it| are_on(&mut new, it)), [true, false, true]);
+    assert_eq!(
+        settings.map(|it| are_on(&mut used, it)),
+        [true, false, false]
+    );
+}
+
+#[test]
+fn a_journal_of_a_later_release_is_refused() {
+    let (mut world, shard) = with_pending("large");
+    let mut bytes = fs::read(shard.journal_file()).unwrap();
+    bytes[17] = 2;
+    let crc = protocol::checksum::crc32c(&bytes[12..40]);
+    bytes[8..12].copy_from_slice(&crc.to_be_bytes());
+    fs::write(shard.journal_file(), bytes).unwrap();
+    world.directory = None;
+    let error = LogDirectory::open(world.root.path())
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains("with version 2") && shard.journal_file().exists(),
+        "{error}"
+    );
+}
+
+/// The sample is a directory after a kill, with a journal of each kind. It must never be written again.
+#[test]
+fn the_sample_of_journal_1_is_replayed() {
+    let (mut world, sample) = (
+        World::new(),
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/journal_1/."),
+    );
+    let copied = std::process::Command::new("cp")
+        .arg("-r")
+        .args([&sample, world.root.path()])
+        .status();
+    assert!(copied.unwrap().success());
+    assert_eq!(["synced", "large"].map(|it| in_file(&world, it)), [6, 2]);
+    world.open().unwrap();
+    assert_eq!(
+        Vec::from_iter(world.load().unwrap().iter().map(|it| offsets(it).len())),
+        [10, 10]
+    );
+    assert!(!MetaProperties::has_journal_mark(world.root.path()).unwrap());
+    let mut names = fs::read_dir(world.root.path())
+        .unwrap()
+        .map(|it| it.unwrap().file_name());
+    assert!(names.all(|it| JournalId::parse(it.to_str().unwrap()).is_none()));
+}

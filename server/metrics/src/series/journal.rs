@@ -1,0 +1,19 @@
+//! The rows of the journals.
+
+/// Defines the table from the given rows, followed by these and those of `tiered`.
+macro_rules! append_to {
+    ($($rows:tt)*) => { tiered::append_to! {
+        $($rows)*
+        JournalSizeBytes = gauge("chiplog_journal_size_bytes"), [directory],
+            "Size of the journals in a log directory; 0 while it has none.";
+        JournalUsedBytes = gauge("chiplog_journal_used_bytes"), [directory],
+            "Bytes of those journals that a start after a crash would replay.";
+        JournalPendingBytes = gauge("chiplog_journal_pending_bytes"), [directory],
+            "Bytes of those journals whose batches may not be in their segments yet.";
+        JournalEntries = counter("chiplog_journal_entries_total"), [directory],
+            "Writes of partitions that went to a journal.";
+        JournalOverflows = counter("chiplog_journal_overflows_total"), [directory],
+            "Small writes that went to their segments because a journal or the memory for requests was full.";
+    } };
+}
+pub(super) use append_to;

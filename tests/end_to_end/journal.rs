@@ -1,0 +1,234 @@
+//! Shows: what a journal has acknowledged survives kills, power losses and full disks, and no other broker starts without it.
+
+mod load;
+
+use std::fs;
+
+use chiplog_tests::ballast::Ballast;
+use chiplog_tests::command_line::chiplog;
+use chiplog_tests::fetched::{Isolation, fetch_partition};
+use chiplog_tests::loop_disk::LoopDisk;
+use chiplog_tests::node::{KafkaRelease, Node, Setup, Target};
+use chiplog_tests::raw::try_end_offset;
+use chiplog_tests::state::{SOON, reach};
+use test_rng::Rng;
+
+use load::{Load, PARTITIONS, TOPIC, journal_files};
+
+const DISK_BYTES: u64 = 2 << 30;
+/// Segments roll during most loads.
+const WRITTEN: &[(&str, &str)] = &[("segment.bytes", "1500000")];
+const SYNCED: &[(&str, &str)] = &[WRITTEN[0], ("flush.messages", "1")];
+
+#[test]
+fn a_kill_loses_nothing_with_another_number_of_shards() {
+    kills(2);
+}
+
+#[test]
+fn a_power_loss_costs_only_records_without_a_flush() {
+    assert!(power_losses("ext4", SYNCED, 2).is_none_or(|lost| lost == 0));
+    assert!(power_losses("ext4", WRITTEN, 1).is_none_or(|lost| lost > 0));
+}
+
+#[test]
+fn kafka_starts_only_after_the_replay() {
+    assert_refused_until_replay(setup().for_kafka_3(), Target::Kafka);
+}
+
+#[test]
+fn a_clean_stop_leaves_no_journal() {
+    let mut node = start(setup(), WRITTEN);
+    let directory = node.log_directory();
+    let identity = || fs::read_to_string(directory.join("meta.properties")).unwrap();
+    let before = identity();
+    assert!(journal_files(&directory).is_empty());
+    let load = Load::start(&node, &directory);
+    assert!(identity().contains("version=1+chiplog-journal-1"));
+    assert!(node.stop().success());
+    let acknowledged = load.stop();
+    assert_eq!((journal_files(&directory), identity()), (vec![], before));
+    assert!(journal_files(&directory.join(format!("{TOPIC}-0"))).is_empty());
+    node.start_again();
+    assert_eq!(acknowledged.count_lost(&node), 0);
+}
+
+#[test]
+fn a_running_node_gives_up_a_journal_that_was_deleted() {
+    let mut node = start(setup().set("num.shards", "1"), WRITTEN);
+    let load = Load::start(&node, &node.log_directory());
+    fs::remove_file(&journal_files(&node.log_directory())[0]).unwrap();
+    node.wait_for_line(&["removed a journal"]);
+    load.wait_for_requests(5);
+    node.kill();
+    let acknowledged = load.stop();
+    node.start_again();
+    assert_eq!(acknowledged.count_lost(&node), 0);
+}
+
+#[test]
+fn a_full_disk_gets_the_acknowledged_records() {
+    let Some(disk) = LoopDisk::mount_of("ext4", DISK_BYTES) else {
+        return;
+    };
+    let (mut node, directory) = (start(on(&disk), WRITTEN), disk.log_directory());
+    let load = Load::start(&node, &directory);
+    let _ballast = Ballast::fill_completely(&node, &directory);
+    let acknowledged = load.stop();
+    reach("no journal", SOON, || {
+        journal_files(&directory).is_empty().then_some(())
+    });
+    node.kill();
+    node.start_again();
+    assert_eq!(acknowledged.count_lost(&node), 0);
+}
+
+#[test]
+fn acknowledged_records_are_read_while_their_disk_is_frozen() {
+    let Some(mut disk) = LoopDisk::mount_of("ext4", DISK_BYTES) else {
+        return;
+    };
+    let node = start(on(&disk), &[]);
+    let (load, mut client) = (Load::start(&node, &disk.log_directory()), node.connect());
+    let frozen = disk.freeze();
+    for partition in 0..PARTITIONS {
+        for offset in [
+            0,
+            try_end_offset(&mut client, TOPIC, partition).unwrap() - 1,
+        ] {
+            let read = fetch_partition(
+                &mut client,
+                (TOPIC, partition),
+                offset,
+                Isolation::ReadUncommitted,
+                50 << 20,
+            );
+            assert_eq!(read.records[..8], offset.to_be_bytes());
+        }
+    }
+    drop(frozen);
+    assert_eq!(load.stop().count_lost(&node), 0);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn many_kills_lose_nothing() {
+        kills(200);
+    }
+
+    #[test]
+    fn many_power_losses_of_ext4_lose_no_flushed_record() {
+        assert!(power_losses("ext4", SYNCED, 100).is_none_or(|lost| lost == 0));
+    }
+
+    #[test]
+    fn many_power_losses_of_xfs_lose_no_flushed_record() {
+        assert!(power_losses("xfs", SYNCED, 100).is_none_or(|lost| lost == 0));
+        assert!(power_losses("xfs", WRITTEN, 1).is_none_or(|lost| lost > 0));
+    }
+
+    #[test]
+    fn kafka_4_starts_only_after_the_replay() {
+        let setup = crate::segments::kafka_4()
+            .of(Target::Chiplog)
+            .more_properties("num.shards=2\n");
+        assert_refused_until_replay(setup, Target::KafkaController(KafkaRelease::V4_3));
+    }
+}
+
+fn kills(rounds: u64) {
+    let mut node = start(setup(), WRITTEN);
+    for round in 0..rounds {
+        let load = Load::start(&node, &node.log_directory());
+        load.wait_for_requests(Rng::scrambled(round).below(300));
+        node.kill();
+        let acknowledged = load.stop();
+        node.start_again_with("num.shards", &(1 + round % 3).to_string());
+        assert_eq!(acknowledged.count_lost(&node), 0, "round {round}");
+        create_again(&node, WRITTEN);
+    }
+    assert_eq!(
+        node.output().matches("bytes of batches").count() as u64,
+        rounds
+    );
+    assert!(!node.output().contains("lost here"));
+}
+
+/// Returns the number of acknowledged records that were lost; `None` if the test is skipped.
+fn power_losses(file_system: &str, settings: &[(&str, &str)], rounds: u64) -> Option<usize> {
+    let mut disk = LoopDisk::mount_of(file_system, DISK_BYTES)?;
+    let (mut node, mut lost) = (start(on(&disk), settings), 0);
+    for round in 0..rounds {
+        let load = Load::start(&node, &disk.log_directory());
+        load.wait_for_requests(Rng::scrambled(round).below(300));
+        disk.lose_power();
+        node.kill();
+        let acknowledged = load.stop();
+        disk.mount_again();
+        node.start_again();
+        lost += acknowledged.count_lost(&node);
+        create_again(&node, settings);
+    }
+    println!("{file_system} with {settings:?}: {rounds} power losses cost {lost} records");
+    Some(lost)
+}
+
+fn assert_refused_until_replay(setup: Setup, kafka: Target) {
+    let mut node = start(setup, WRITTEN);
+    let load = Load::start(&node, &node.log_directory());
+    node.kill();
+    let acknowledged = load.stop();
+    let logs = |node: &Node| {
+        Vec::from_iter(
+            node.files("log")
+                .into_iter()
+                .map(|it| (fs::read(&it).unwrap(), it)),
+        )
+    };
+    let before = logs(&node);
+    node.select(kafka);
+    let refused = node
+        .try_start_again()
+        .expect_err("Kafka refuses the directory");
+    assert!(
+        refused.output.contains("chiplog-journal-1"),
+        "{}",
+        refused.output
+    );
+    assert!(logs(&node) == before);
+    chiplog(&["segments", "replay", node.log_directory().to_str().unwrap()]).succeeded();
+    node.start_again();
+    assert_eq!(acknowledged.count_lost(&node), 0);
+}
+
+fn setup() -> Setup {
+    Setup::new()
+        .of(Target::Chiplog)
+        .set("node.id", "1")
+        .set("num.shards", "2")
+}
+
+fn on(disk: &LoopDisk) -> Setup {
+    setup().set("log.dirs", disk.log_directory().to_str().unwrap())
+}
+
+fn start(setup: Setup, settings: &[(&str, &str)]) -> Node {
+    let node = Node::start_with(setup);
+    node.create_topic_with(TOPIC, PARTITIONS, settings);
+    node
+}
+
+fn create_again(node: &Node, settings: &[(&str, &str)]) {
+    chiplog(&[
+        "topics",
+        "--bootstrap-server",
+        &node.bootstrap(),
+        "--delete",
+        "--topic",
+        TOPIC,
+    ])
+    .succeeded();
+    node.create_topic_with(TOPIC, PARTITIONS, settings);
+}
