@@ -64,6 +64,7 @@ impl Log {
             .new_directory_name(PartitionDirectoryKind::Deleted);
         let renamed = parent.join(name);
         self.segments.discard_from(0);
+        self.journaling.attachment().inspect(|it| it.release());
         disk::rename(&self.directory, &renamed)?;
         if let Err(error) = sync_directory(parent) {
             // After a power loss the old name may be back. The next start then finds that the

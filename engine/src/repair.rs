@@ -60,7 +60,7 @@ impl Plan {
         if partition.marker.is_some() && partition.log_dir.is_formatted {
             return Err(refusal(
                 path,
-                "its last records may be only in a journal. Run `chiplog segments replay` on its log directory first",
+                "its last records may be only in a journal. Run `chiplog segments replay` with all log directories of its node first",
             ));
         }
         if partition.has_swap {

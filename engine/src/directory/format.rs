@@ -39,6 +39,11 @@ impl FormattedLogDirectoryFiles<'_> {
             snapshot::write(&log, MetadataSnapshotId::FIRST, batches)?;
             atomic_file::sync_directory(path)?;
         }
-        self.identity.write(path)
+        let has_journals = crate::journal::replay::has_journals(path)?;
+        self.identity.write(path)?;
+        match has_journals {
+            true => MetaProperties::mark_journal(path),
+            false => Ok(()),
+        }
     }
 }

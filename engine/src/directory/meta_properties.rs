@@ -16,8 +16,8 @@ use text::properties;
 pub(crate) const FILE: &str = "meta.properties";
 /// The suffix of the version, with the version of the journal's format.
 const JOURNAL_MARK: &str = "+chiplog-journal-1";
-const JOURNAL_COMMENT: &str = "# This directory has a journal with acknowledged records. Do not edit the version.\n\
-    # Before Kafka or an earlier chiplog uses it, stop this node cleanly or run `chiplog segments replay`.\n";
+/// Follows it. Other brokers print the version, and earlier releases then advise removing the file.
+const JOURNAL_ADVICE: &str = "(run `chiplog segments replay` with the newer chiplog; editing, removing or restoring this file loses records)";
 
 /// Where a node stores its metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,15 +78,16 @@ impl MetaProperties {
     pub(crate) fn has_journal_mark(directory: &Path) -> io::Result<bool> {
         let bytes = atomic_file::read_bytes(&directory.join(FILE))?;
         let values = properties::parse(&bytes.unwrap_or_default()).unwrap_or_default();
-        Ok((values.get("version")).is_some_and(|it| it.trim().ends_with(JOURNAL_MARK)))
+        Ok((values.get("version")).is_some_and(|it| before_journal_mark(it).is_some()))
     }
 
     pub(crate) fn mark_journal(directory: &Path) -> io::Result<()> {
         let path = directory.join(FILE);
         let found = Self::read(directory)?.ok_or_else(|| invalid_file(&path, "it is missing"))?;
         let line = format!("\nversion={}", found.version.number());
-        let text = (found.print()).replacen(&line, &format!("{line}{JOURNAL_MARK}"), 1);
-        atomic_file::replace(&path, format!("{JOURNAL_COMMENT}{text}").as_bytes())
+        let text =
+            (found.print()).replacen(&line, &format!("{line}{JOURNAL_MARK} {JOURNAL_ADVICE}"), 1);
+        atomic_file::replace(&path, text.as_bytes())
     }
 
     pub(crate) fn unmark_journal(directory: &Path) -> io::Result<()> {
@@ -107,7 +108,7 @@ impl MetaProperties {
         let version = take("version");
         let version = match version
             .as_deref()
-            .map(|it| it.trim_end_matches(JOURNAL_MARK))
+            .map(|it| before_journal_mark(it).unwrap_or(it))
         {
             None | Some("0") => MetaPropertiesVersion::V0,
             Some("1") => MetaPropertiesVersion::V1,
@@ -161,6 +162,14 @@ impl MetaProperties {
         }
         text
     }
+}
+
+/// The number of a version that has the mark.
+fn before_journal_mark(version: &str) -> Option<&str> {
+    version
+        .split_whitespace()
+        .next()?
+        .strip_suffix(JOURNAL_MARK)
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@
 //! Invariants: the pending batches are consecutive, and begin where the complete ones in the file end; nothing else is
 //! written to the file while there are any.
 
-use super::Durability;
 use super::format::Marker;
+use super::{Durability, Limits, files};
 use crate::append::write::is_transient;
 use crate::directory::health::LogDirectoryHealth;
 use crate::disk;
@@ -34,6 +34,7 @@ pub(crate) struct Attachment {
     is_closed: AtomicBool,
     is_detached: AtomicBool,
     marker_path: PathBuf,
+    limits: Limits,
     file: File,
     health: Arc<LogDirectoryHealth>,
     /// Held while the file or the marker is written.
@@ -68,10 +69,11 @@ pub(crate) struct Pending {
 
 impl Attachment {
     /// For the log's active segment. It takes entries after [`Attachment::create_marker`].
-    pub(super) fn new(log: &Log, marker: Marker, durability: Durability) -> Self {
+    pub(super) fn new(log: &Log, marker: Marker, durability: Durability, limits: Limits) -> Self {
         Self {
             marker,
             durability,
+            limits,
             pending: Mutex::default(),
             is_closed: AtomicBool::new(false),
             is_detached: AtomicBool::new(false),
@@ -159,10 +161,24 @@ impl Attachment {
         let _writing = self.writing.lock().expect("lock poisoned");
         if !self.is_detached() {
             self.require_online()?;
+            self.release();
             atomic_file::remove(&self.marker_path)?;
             self.is_detached.store(true, Ordering::Release);
         }
         Ok(())
+    }
+
+    /// To be called before the marker is removed, or renamed with its directory. Blocking.
+    pub(crate) fn release(&self) {
+        let journal = self.health.journals.path(self.marker.journal);
+        let written = files::release(&journal, self.limits.file_bytes(), [self.marker.number]);
+        let released = written.and_then(|file| match self.durability {
+            Durability::Written => Ok(()),
+            Durability::Synced => disk::sync_data(file),
+        });
+        if let Err(error) = released {
+            tracing::debug!(%error, "a replay may report a marker that is not needed as missing");
+        }
     }
 
     /// Nothing reads the logs of a failed directory, and the other disks need the memory. Its marker stays.

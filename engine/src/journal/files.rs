@@ -4,7 +4,7 @@
 //! Blocking. Shared by all shards. Invariant: the mark is set after the first journal's file exists, and cleared before
 //! the last one is removed. So a mark without a file shows that somebody has deleted it.
 
-use super::format::{HEADER_BYTES, Header, JournalId};
+use super::format::{HEADER_BYTES, Header, JournalId, RELEASED};
 use super::{Durability, Limits};
 use crate::append::zeroes::ZEROES;
 use crate::directory::meta_properties::MetaProperties;
@@ -180,4 +180,21 @@ impl DirectoryJournals {
             ))),
         }
     }
+}
+
+/// Notes at the end of a journal that the markers with these numbers may go, so that a replay reports only other missing
+/// ones. Returns the file, which is not synced.
+pub(super) fn release(
+    journal: &Path,
+    file_bytes: u64,
+    numbers: impl IntoIterator<Item = u32>,
+) -> io::Result<std::fs::File> {
+    let file = disk::open(std::fs::File::options().write(true), journal)?;
+    // A journal that somebody has cut must not get its length back.
+    if disk::length(&file)? >= file_bytes {
+        for number in numbers {
+            disk::write_at(&file, &[RELEASED], file_bytes + u64::from(number))?;
+        }
+    }
+    Ok(file)
 }

@@ -7,6 +7,7 @@ use protocol::ids::{Offset, Position};
 use std::fmt;
 
 const PREFIX: &str = "chiplog.journal.";
+pub(crate) const RELEASED: u8 = 1;
 const VERSION: u16 = 1;
 pub(crate) const HEADER_BYTES: usize = 40;
 pub(crate) const ENTRY_HEADER_BYTES: usize = 12;
@@ -54,6 +55,9 @@ pub(crate) struct Contents<'a> {
     pub(crate) is_synced: bool,
     /// Records other than the last one may be missing.
     pub(crate) is_damaged: bool,
+    pub(crate) file_bytes: u64,
+    /// What follows `file_bytes`: a byte for each number.
+    released: &'a [u8],
 }
 
 struct Record<'a> {
@@ -164,6 +168,8 @@ impl<'a> Contents<'a> {
         };
         let mut contents = Self {
             entries: Vec::new(),
+            file_bytes: last.file_bytes.into(),
+            released: file.get(last.file_bytes as usize..).unwrap_or_default(),
             is_synced: last.durability == Durability::Synced,
             is_damaged: file.len() < last.file_bytes as usize,
         };
@@ -176,6 +182,11 @@ impl<'a> Contents<'a> {
             expected = record.header.next(record.bytes());
         }
         Ok(contents)
+    }
+
+    /// Whether the node itself may have removed the marker with this number.
+    pub(crate) fn is_released(&self, number: u32) -> bool {
+        self.released.get(number as usize) == Some(&RELEASED)
     }
 }
 

@@ -4,29 +4,31 @@
 //! step: segments are completed, losses are reported, and then the markers, the mark in `meta.properties` and the
 //! journals are removed.
 
-use super::format::{Contents, Entry, JournalId, Marker};
+mod found;
+mod segment;
+
+pub(crate) use found::{has_journals, markers_in};
+
+use super::format::{Contents, Entry};
 use crate::directory::meta_properties::{self, MetaProperties};
 use crate::directory::partition_files::INCOMPLETE;
 use crate::directory::{CLEAN_SHUTDOWN, RECOVERY_POINTS, checkpoint};
 use crate::disk::atomic_file;
 use crate::disk::error::invalid_file;
 use crate::repair::Lock;
-use crate::segment::file_name::{self, SegmentFileKind, SegmentFileName};
-use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, SegmentScanError};
+use crate::segment::file_name::SegmentFileName;
 use crate::verify::Offsets;
-use crate::verify::layout::{list, name_of, partitions_in, refusal};
-use crate::{PartitionDirectoryKind, SliceBatch, TopicPartition, disk};
-use protocol::ids::{Offset, Position};
+use crate::verify::layout::{name_of, refusal};
+use crate::{TopicPartition, disk};
+use found::{JournalFile, Marked, journals_in, marked_for};
+use protocol::ids::Offset;
+use segment::Copied;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::fs::OpenOptions;
-use std::io::{self, IoSlice};
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-
-/// The suffix of a journal that has intact entries after a gap. Only those of the last such replay are kept.
-const UNREPLAYED: &str = ".unreplayed";
 
 /// The result of a replay.
 #[derive(Debug, Default)]
@@ -35,26 +37,19 @@ pub struct Replayed {
     pub journals: usize,
     /// The size of the batches that were copied. The segments had most of them already.
     pub bytes: u64,
-    /// The size of the batches without a marker: their segments were closed, truncated, deleted or moved.
-    pub skipped_bytes: u64,
     /// What a damaged or missing file has cost.
     pub losses: Vec<Loss>,
+    must_sync: bool,
 }
 
 /// Records that may have been acknowledged, and that a replay could not bring back.
 #[derive(Debug)]
 pub struct Loss {
-    /// The partition's directory, or the log directory if the partitions are not known.
+    /// The partition's directory, or the journal or the log directory if the partitions are not known.
     pub path: PathBuf,
     /// From the end of the log to the last offset that is known to have existed. Later ones may be lost too.
     pub offsets: Option<Range<Offset>>,
     cause: String,
-}
-
-/// A marker in its partition's directory.
-struct Marked {
-    directory: PathBuf,
-    marker: Marker,
 }
 
 /// Whether the last batches of this segment may be only in a journal.
@@ -93,10 +88,16 @@ pub(crate) fn replay_at_start(directory: &Path, all: &[PathBuf]) -> io::Result<(
         return Ok(());
     }
     let began = std::time::Instant::now();
-    let replayed = replay(directory, all, &mut |loss| tracing::error!("{loss}"))?;
+    let replayed = replay(directory, all, &mut |loss| tracing::error!("{loss}"));
     let (directory, ms) = (directory.display(), began.elapsed().as_millis());
-    tracing::info!(%directory, ms, "{replayed}");
-    Ok(())
+    match &replayed {
+        Ok(replayed) => tracing::info!(%directory, ms, "{replayed}"),
+        Err(error) => tracing::error!(
+            %directory, %error,
+            "cannot replay the journals. They have acknowledged records, so do not delete them; remove the cause and start again"
+        ),
+    }
+    replayed.map(drop)
 }
 
 /// `report` gets each loss before its evidence is removed.
@@ -107,41 +108,35 @@ fn replay(
 ) -> io::Result<Replayed> {
     let journals = journals_in(directory)?;
     let marked = marked_for(directory, &journals, all)?;
-    let mut replayed = Replayed::default();
-    let (mut must_sync, mut kept) = (false, Vec::new());
+    let (mut replayed, mut kept) = (Replayed::default(), Vec::new());
     for it in &marked {
-        // It exists only if the partition was put there by hand. The indexes lack the copied batches.
+        // It exists only after changes by hand. The indexes lack the copied batches.
         atomic_file::remove(&it.directory.with_file_name(CLEAN_SHUTDOWN))?;
     }
-    for id in &journals {
-        let path = directory.join(id.to_string());
-        let file = disk::read(&path)?;
-        let contents = Contents::of(*id, &file).map_err(|version| {
-            invalid_file(&path, format!("a later release has written this journal, with version {version}; let it replay the journal"))
-        })?;
-        must_sync |= contents.is_synced;
-        let has_lost = replayed.add(
-            &contents,
-            marked.iter().filter(|it| it.marker.journal == *id),
-        )?;
-        kept.extend(has_lost.then_some(*id));
+    for journal in &journals {
+        let own = Vec::from_iter(marked.iter().filter(|it| it.is_of(journal)));
+        if (!journal.is_kept || !own.is_empty()) && replayed.add(journal, &own)? {
+            kept.push(journal);
+        }
     }
     for it in marked
         .iter()
-        .filter(|it| !journals.contains(&it.marker.journal))
+        .filter(|it| !journals.iter().any(|journal| it.is_of(journal)))
     {
         replayed.losses.push(it.loss("is missing", &[])?);
     }
-    if journals.is_empty() && marked.is_empty() && MetaProperties::has_journal_mark(directory)? {
-        replayed.losses.push(Loss {
-            path: directory.to_owned(),
-            offsets: None,
-            cause: "its journals were deleted, or were not copied with it".to_owned(),
-        });
+    if marked.is_empty()
+        && !has_journals(directory)?
+        && MetaProperties::has_journal_mark(directory)?
+    {
+        let cause = "its journals were deleted, or were not copied with it";
+        replayed
+            .losses
+            .push(Loss::unknown(directory, cause.to_owned()));
     }
     lower_recovery_points(directory, &mut replayed.losses)?;
     replayed.losses.iter().for_each(report);
-    if must_sync {
+    if replayed.must_sync {
         sync_segments(directory, &marked)?;
     }
     for it in &marked {
@@ -151,8 +146,88 @@ fn replay(
             false => atomic_file::remove(&marker)?,
         }
     }
-    remove_journals(directory, &journals, &kept)?;
+    MetaProperties::unmark_journal(directory)?;
+    for journal in &journals {
+        if kept.contains(&journal) {
+            journal.keep()?;
+        } else if !journal.is_kept || kept.iter().any(|it| !it.is_kept) {
+            // Only those of the last crash are kept.
+            atomic_file::remove(&journal.path)?;
+        }
+    }
+    atomic_file::sync_directory(directory)?;
     Ok(replayed)
+}
+
+impl Replayed {
+    /// Copies the entries of one journal. Returns whether it has batches that no segment has got.
+    fn add(&mut self, journal: &JournalFile, marked: &[&Marked]) -> io::Result<bool> {
+        let file = disk::read(&journal.path)?;
+        let contents = Contents::of(journal.id, &file).map_err(|version| {
+            let what = format!("a later release has written this journal, with version {version}");
+            invalid_file(&journal.path, what)
+        })?;
+        let mut by_number: BTreeMap<u32, Vec<Entry<'_>>> = BTreeMap::new();
+        for entry in &contents.entries {
+            by_number.entry(entry.number).or_default().push(*entry);
+        }
+        let earlier_losses = self.losses.len();
+        for it in marked {
+            let entries = by_number.get(&it.marker.number);
+            self.add_segment(it, entries.map_or(&[], Vec::as_slice), &contents)?;
+        }
+        let numbers = BTreeSet::from_iter(marked.iter().map(|it| it.marker.number));
+        by_number.retain(|number, _| !numbers.contains(number) && !contents.is_released(*number));
+        if !by_number.is_empty() && !journal.is_kept {
+            let cause = format!(
+                "it has batches for {} partitions whose directories or markers are gone, and is kept in case they return",
+                by_number.len()
+            );
+            self.losses.push(Loss::unknown(&journal.path, cause));
+        }
+        if !contents.is_damaged {
+            // A repeated replay must not miss the markers that this one removes.
+            super::files::release(&journal.path, contents.file_bytes, numbers)?;
+        }
+        self.journals += 1;
+        self.must_sync |= contents.is_synced;
+        let mut losses = self.losses[earlier_losses..].iter();
+        Ok(losses.any(|it| it.offsets.as_ref().is_none_or(|it| !it.is_empty())))
+    }
+
+    fn add_segment(
+        &mut self,
+        marked: &Marked,
+        entries: &[Entry<'_>],
+        of: &Contents<'_>,
+    ) -> io::Result<()> {
+        let state = match marked.copy(entries, &mut self.bytes)? {
+            Copied::UpToOtherRecords => {
+                let cause = format!(
+                    "another broker has continued this log without the journal {}",
+                    marked.marker.journal
+                );
+                self.losses.push(Loss::unknown(&marked.directory, cause));
+                return Ok(());
+            }
+            _ if of.is_damaged && of.is_synced => "is damaged",
+            _ if of.is_damaged => "is damaged, or incomplete after a power loss",
+            Copied::UpToGap => "continues after the end of the segment",
+            Copied::All => return Ok(()),
+        };
+        self.losses.push(marked.loss(state, entries)?);
+        Ok(())
+    }
+}
+
+impl Loss {
+    fn unknown(path: &Path, cause: String) -> Self {
+        Self {
+            path: path.to_owned(),
+            offsets: None,
+            cause,
+        }
+    }
 }
 
 /// One call for each file system takes less time than one for each segment.
@@ -164,126 +239,6 @@ fn sync_segments(directory: &Path, marked: &[Marked]) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-fn remove_journals(directory: &Path, all: &[JournalId], kept: &[JournalId]) -> io::Result<()> {
-    MetaProperties::unmark_journal(directory)?;
-    for older in list(directory)?.iter().filter(|_| !kept.is_empty()) {
-        if name_of(older)
-            .strip_suffix(UNREPLAYED)
-            .and_then(JournalId::parse)
-            .is_some()
-        {
-            atomic_file::remove(older)?;
-        }
-    }
-    for id in all {
-        let path = directory.join(id.to_string());
-        match kept.contains(id) {
-            true => disk::rename(&path, &directory.join(format!("{id}{UNREPLAYED}")))?,
-            false => atomic_file::remove(&path)?,
-        }
-    }
-    atomic_file::sync_directory(directory)
-}
-
-impl Replayed {
-    /// Copies the entries of one journal. Returns whether some follow a gap, and so are lost.
-    fn add<'a>(
-        &mut self,
-        contents: &Contents<'_>,
-        marked: impl Iterator<Item = &'a Marked>,
-    ) -> io::Result<bool> {
-        let mut by_number: BTreeMap<u32, Vec<Entry<'_>>> = BTreeMap::new();
-        for entry in &contents.entries {
-            by_number.entry(entry.number).or_default().push(*entry);
-        }
-        let (mut has_lost, mut unmarked) = (false, by_number.clone());
-        for it in marked {
-            unmarked.remove(&it.marker.number);
-            let entries = by_number
-                .get(&it.marker.number)
-                .map_or(&[][..], Vec::as_slice);
-            let (copied, rest) = entries.split_at(it.copy(entries)?);
-            self.bytes += bytes_of(copied);
-            let cause = match (contents.is_damaged, contents.is_synced) {
-                (true, true) => "is damaged",
-                (true, false) => "is damaged, or incomplete after a power loss",
-                (false, _) if rest.is_empty() => continue,
-                (false, _) => {
-                    "continues after the end of the segment, as after a power loss or in a copy of a running node"
-                }
-            };
-            let loss = it.loss(cause, entries)?;
-            has_lost |= loss.offsets.as_ref().is_some_and(|it| !it.is_empty());
-            self.losses.push(loss);
-        }
-        self.skipped_bytes += unmarked.values().map(|it| bytes_of(it)).sum::<u64>();
-        self.journals += 1;
-        Ok(has_lost)
-    }
-}
-
-impl Marked {
-    /// Writes the entries up to the first that would leave a gap, and returns their number.
-    fn copy(&self, entries: &[Entry<'_>]) -> io::Result<usize> {
-        let Some(file) = self.open_segment()? else {
-            return Ok(0);
-        };
-        let end = |it: &Entry<'_>| u64::from(it.position.0) + it.batches.len() as u64;
-        let mut copied = 0;
-        for run in entries.chunk_by(|one, next| end(one) == u64::from(next.position.0)) {
-            let position = run[0].position.0.into();
-            if position > disk::length(&file)? {
-                break;
-            }
-            let mut slices = Vec::from_iter(run.iter().map(|it| IoSlice::new(it.batches)));
-            disk::write_vectored_at(&file, &mut slices, position)?;
-            copied += run.len();
-        }
-        Ok(copied)
-    }
-
-    fn loss(&self, state_of_journal: &str, entries: &[Entry<'_>]) -> io::Result<Loss> {
-        let end = self.intact_end()?;
-        let last = entries
-            .last()
-            .and_then(|it| SliceBatch::all(it.batches).last());
-        Ok(Loss {
-            path: self.directory.clone(),
-            offsets: Some(end..last.map_or(end, |it| it.last_offset.next())),
-            cause: format!("the journal {} {state_of_journal}", self.marker.journal),
-        })
-    }
-
-    /// The offset after the segment's intact batches.
-    fn intact_end(&self) -> io::Result<Offset> {
-        let mut end = self.marker.segment;
-        let Some(file) = self.open_segment()? else {
-            return Ok(end);
-        };
-        let length = u32::try_from(disk::length(&file)?).unwrap_or(u32::MAX);
-        let mut scan = SegmentBatchScanner::new(file, Position::ZERO, Position(length));
-        loop {
-            let bytes = match scan.next_of_any_format() {
-                Ok(Some(ScannedBatchOrLegacyMessage::Batch(batch))) => batch.bytes,
-                Ok(Some(ScannedBatchOrLegacyMessage::Legacy(message))) => message,
-                Ok(None) | Err(SegmentScanError::Damaged(..)) => return Ok(end),
-                Err(SegmentScanError::Io(error)) => return Err(error),
-            };
-            end = SliceBatch::all(bytes)
-                .next()
-                .map_or(end, |it| it.last_offset.next());
-        }
-    }
-
-    fn open_segment(&self) -> io::Result<Option<std::fs::File>> {
-        let path = file_name::path(&self.directory, self.marker.segment, SegmentFileKind::Log);
-        match disk::open(OpenOptions::new().read(true).write(true), &path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            opened => opened.map(Some),
-        }
-    }
 }
 
 /// Recovery checks no CRC below a recovery point, which may have relied on a journal. That point also shows what existed.
@@ -310,60 +265,6 @@ fn lower_recovery_points(directory: &Path, losses: &mut [Loss]) -> io::Result<()
     }
 }
 
-fn bytes_of(entries: &[Entry<'_>]) -> u64 {
-    entries.iter().map(|it| it.batches.len() as u64).sum()
-}
-
-fn journals_in(directory: &Path) -> io::Result<Vec<JournalId>> {
-    let files = list(directory)?;
-    Ok(files
-        .iter()
-        .filter_map(|it| JournalId::parse(name_of(it)))
-        .collect())
-}
-
-pub(crate) fn markers_in(partition: &Path) -> io::Result<Vec<Marker>> {
-    let files = disk::list(partition)?;
-    Ok(files
-        .iter()
-        .filter_map(|it| Marker::parse(it.file_name().to_str()?))
-        .collect())
-}
-
-/// The markers of a directory's `journals` in `all` directories, and its own markers whose journals are in none.
-fn marked_for(
-    directory: &Path,
-    journals: &[JournalId],
-    all: &[PathBuf],
-) -> io::Result<Vec<Marked>> {
-    let mut marked = marked_in(directory)?;
-    let is_own = |it: &Marked| journals.contains(&it.marker.journal);
-    // A directory that cannot be read reports its markers when it is back.
-    for other in all.iter().filter(|it| *it != directory) {
-        let elsewhere = journals_in(other).unwrap_or_default();
-        if elsewhere.iter().all(|it| !journals.contains(it)) {
-            marked.retain(|it| !elsewhere.contains(&it.marker.journal));
-            marked.extend(marked_in(other).into_iter().flatten().filter(is_own));
-        }
-    }
-    Ok(marked)
-}
-
-fn marked_in(directory: &Path) -> io::Result<Vec<Marked>> {
-    let mut marked = Vec::new();
-    let is_current = |it: &PathBuf| {
-        TopicPartition::from_directory_name(name_of(it))
-            .is_some_and(|it| it.1 == PartitionDirectoryKind::Current)
-    };
-    for directory in partitions_in(directory)?.into_iter().filter(is_current) {
-        for marker in markers_in(&directory)? {
-            let directory = directory.clone();
-            marked.push(Marked { directory, marker });
-        }
-    }
-    Ok(marked)
-}
-
 impl fmt::Display for Replayed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plural = if self.journals == 1 { "" } else { "s" };
@@ -371,14 +272,7 @@ impl fmt::Display for Replayed {
             f,
             "replayed {} journal{plural} with {} bytes of batches",
             self.journals, self.bytes
-        )?;
-        match self.skipped_bytes {
-            0 => Ok(()),
-            bytes => write!(
-                f,
-                ", and skipped {bytes} bytes for segments that were closed, truncated, deleted or moved"
-            ),
-        }
+        )
     }
 }
 
@@ -386,7 +280,7 @@ impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}; ", self.path.display(), self.cause)?;
         match &self.offsets {
-            None => write!(f, "the last records of its partitions may be lost"),
+            None => write!(f, "acknowledged records may be lost here"),
             Some(it) if it.is_empty() => write!(
                 f,
                 "records from offset {} on are lost here, if there were any",

@@ -132,7 +132,7 @@ impl Journal {
             number: self.last_number.get(),
             segment: log.segments.active.base_offset,
         };
-        let attachment = Arc::new(Attachment::new(log, marker, self.durability));
+        let attachment = Arc::new(Attachment::new(log, marker, self.durability, self.limits));
         self.attachments.borrow_mut().push(attachment.clone());
         Attached(attachment)
     }

@@ -11,6 +11,7 @@
 use crate::directory::partition_name::PartitionDirectoryKind;
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
+use crate::journal::attachment::Attachment;
 use crate::log::Log;
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::SealedSegment;
@@ -27,6 +28,7 @@ pub struct PlannedFutureLogSwap {
     deleted: Arc<Path>,
     /// The log's segments, which may be read during and after the exchange.
     sealed: Arc<Vec<Arc<SealedSegment>>>,
+    attachment: Option<Arc<Attachment>>,
     delete_delay_ms: i64,
 }
 
@@ -73,6 +75,7 @@ impl Log {
             copy: copy.directory.clone(),
             deleted: parent(&self.directory).join(name).into(),
             sealed: self.segments.sealed.clone(),
+            attachment: self.journaling.attachment().cloned(),
             delete_delay_ms: self.config.file_delete_delay_ms,
         }
     }
@@ -133,6 +136,7 @@ impl PlannedFutureLogSwap {
         self.sealed
             .iter()
             .for_each(|s| s.begin_directory_rename(&self.deleted));
+        self.attachment.iter().for_each(|it| it.release());
         let renamed = disk::rename(&self.log, &self.deleted).map_err(FutureLogSwapError::Undone);
         let settled = renamed.and_then(|()| self.rename_copy().map_err(|error| self.undo(error)));
         for segment in &*self.sealed {

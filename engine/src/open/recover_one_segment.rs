@@ -155,18 +155,22 @@ fn locate(
     scanned: &ScannedBatchOrLegacyMessage<'_>,
     position: Position,
 ) -> Result<BatchLocation, String> {
-    const COVERED_FROM: usize = LOG_OVERHEAD + 4;
     let bytes = match scanned {
         ScannedBatchOrLegacyMessage::Batch(batch) => batch.bytes,
         ScannedBatchOrLegacyMessage::Legacy(message) => {
-            let crc = crc32(&message[COVERED_FROM..]).to_be_bytes();
-            if message[LOG_OVERHEAD..COVERED_FROM] != crc {
+            if !has_legacy_crc(message) {
                 return Err("the CRC is wrong".to_owned());
             }
             message
         }
     };
     BatchLocation::parse(bytes, position).map_err(|error| error.to_string())
+}
+
+/// Whether a message of format 0 or 1 has the right CRC.
+pub(crate) fn has_legacy_crc(message: &[u8]) -> bool {
+    const COVERED_FROM: usize = LOG_OVERHEAD + 4;
+    message[LOG_OVERHEAD..COVERED_FROM] == crc32(&message[COVERED_FROM..]).to_be_bytes()
 }
 
 /// Resumes at the last index entry below the recovery point, if the index files are valid and the

@@ -207,6 +207,39 @@ fn partitions_that_were_moved_within_the_node_are_replayed() {
 }
 
 #[test]
+fn a_journal_is_kept_for_a_partition_that_is_away() {
+    let (mut world, _shard) = with_pending("large");
+    let away = world.root.path().join("away");
+    fs::rename(world.path("large"), &away).unwrap();
+    let lines = [(); 2].map(|()| captured_log::during(|| world.open()).1);
+    assert_eq!(
+        lines.map(|it| it.contains("markers are gone")),
+        [true, false]
+    );
+    fs::rename(away, world.path("large")).unwrap();
+    world.check();
+}
+
+#[test]
+fn a_replay_replaces_no_records_of_a_broker_that_ran_without_it() {
+    for rolls in [false, true] {
+        let (mut world, _shard) = with_pending("large");
+        let mut other = batch(1, NOW.0).to_vec();
+        other[..8].copy_from_slice(&2_i64.to_be_bytes());
+        let base = if rolls { 2 } else { 0 };
+        let segment = world.path("large").join(format!("{base:020}.log"));
+        let continued = [fs::read(&segment).unwrap_or_default(), other].concat();
+        fs::write(&segment, &continued).unwrap();
+        let (log, lines) = restart(&mut world);
+        assert!(lines.contains("another broker has continued"), "{lines}");
+        assert_eq!(
+            (offsets(&log).len(), fs::read(&segment).unwrap()),
+            (3, continued)
+        );
+    }
+}
+
+#[test]
 fn tools_know_that_a_segment_may_be_incomplete() {
     let (mut world, shard) = with_pending("synced");
     world.checkpoint(&shard.logs[0]).unwrap();

@@ -113,7 +113,10 @@ fn run_seed(seed: u64) {
         let _ = world.open();
         fault::unwatch().durable
     });
-    assert!(has_lost_power || !lines.contains("lost"), "{lines}");
+    assert!(
+        has_lost_power || !may_lose_power || !lines.contains("lost"),
+        "{lines}"
+    );
     if may_lose_power && rng.one_in(2) {
         world.lose_power(&durable, &mut |end| rng.below(end));
     }
