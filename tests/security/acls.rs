@@ -122,8 +122,17 @@ fn try_create(connection: &mut Connection, acls: &[Acl]) -> Vec<(i16, String)> {
 }
 
 fn create(node: &Node, acls: &[Acl]) {
-    let results = try_create(&mut node.connect(), acls);
+    let results = try_create(&mut connect_for_changes(node), acls);
     assert_eq!(results, vec![(0, String::new()); acls.len()]);
+}
+
+/// One request may make ten thousand writes to ZooKeeper, which take over a minute on a busy machine.
+fn connect_for_changes(node: &Node) -> Connection {
+    let mut connection = node.connect();
+    connection
+        .set_timeout(5 * chiplog_tests::state::SOON)
+        .unwrap();
+    connection
 }
 
 /// The selected ACLs, sorted.
@@ -144,7 +153,7 @@ fn describe(node: &Node, filter: &Acl) -> Vec<Acl> {
 
 /// The error code of each filter, and its deleted ACLs, sorted.
 fn delete(node: &Node, filters: &[Acl]) -> Vec<(i16, Vec<Acl>)> {
-    let mut response = node.connect().ask(DELETE_ACLS, 1, &array(filters));
+    let mut response = connect_for_changes(node).ask(DELETE_ACLS, 1, &array(filters));
     response.i32(); // throttle time
     let mut results = Vec::new();
     for _ in 0..response.i32() {

@@ -121,6 +121,8 @@ fn assert_both_lead_in_turn(kafka: Target) {
     });
     let mut log = Log::create_on(&cluster, "t", &[CHIPLOG]);
     super::roll_as_brokers_do(&cluster[CHIPLOG], "t");
+    // The tool may ask either broker.
+    cluster.wait_until_says(KAFKA, "it knows the topic", |it| it.first_of("t").is_some());
     hand_over(&cluster, &mut log, CHIPLOG, KAFKA);
     hand_over(&cluster, &mut log, KAFKA, CHIPLOG);
     // Each expires segments of both, and deletes a topic that the other follows.
