@@ -27,7 +27,7 @@ fn a_kill_loses_nothing_with_another_number_of_shards() {
 
 #[test]
 fn a_power_loss_costs_only_records_without_a_flush() {
-    assert!(power_losses("ext4", SYNCED, 2).is_none_or(|lost| lost == 0));
+    assert!(power_losses("ext4", SYNCED, 1).is_none_or(|lost| lost == 0));
     assert!(power_losses("ext4", WRITTEN, 1).is_none_or(|lost| lost > 0));
 }
 

@@ -26,6 +26,8 @@ const ON_BY_DEFAULT: &str = "chiplog.journaling";
 const FREE_JOURNALS_MIN: u64 = 4;
 /// Larger writes get larger folios in the page cache, which make each later write slower.
 const FILL_BYTES: usize = 32 << 10;
+/// The syncs of logs would wait for hundreds of milliseconds behind one of the whole file.
+const FILL_SYNC_BYTES: u64 = 1 << 20;
 
 /// `chiplog.journal`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -149,6 +151,9 @@ impl DirectoryJournals {
         let file = disk::create(&path)?;
         for at in (0..bytes).step_by(FILL_BYTES) {
             disk::write_copy_at(&file, &ZEROES[..FILL_BYTES.min((bytes - at) as usize)], at)?;
+            if at % FILL_SYNC_BYTES == 0 {
+                disk::sync_data(&file)?;
+            }
         }
         let header = Header {
             durability,

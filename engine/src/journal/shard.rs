@@ -80,9 +80,9 @@ impl Journals {
         if log.journaling.attachment().is_none() && log.health.journals.disk()? != log.disk() {
             return None;
         }
-        // A sync costs much more than a write.
+        // A sync costs much more than a write, and a rotating disk makes fewer than 100 in a second.
         let (durability, mean_bytes_max, writes_min) = match log.config.flush_records {
-            ..=1 => (Durability::Synced, 32 << 10, 100),
+            ..=1 => (Durability::Synced, 32 << 10, 25),
             _ => (Durability::Written, 8 << 10, 500),
         };
         // The mean decides, because a write to the segment has to write the pending bytes first.

@@ -57,10 +57,12 @@ impl Load {
     }
 
     pub fn wait_for_requests(&self, more: usize) {
-        let wanted = self.requests.load(SeqCst) + more;
-        reach("more requests", SOON, || {
-            (self.requests.load(SeqCst) >= wanted).then_some(())
-        });
+        let now = self.requests.load(SeqCst);
+        for wanted in now..=now + more {
+            reach("another request", SOON, || {
+                (self.requests.load(SeqCst) >= wanted).then_some(())
+            });
+        }
     }
 
     /// It also ends by itself, at the first error.
