@@ -15,6 +15,7 @@ use crate::disk::atomic_file;
 use ring::MountedFileSystem;
 use ring::file::{File, RingOrInlineWriteMode};
 use std::collections::BTreeSet;
+use std::fs::OpenOptions;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
@@ -194,7 +195,7 @@ pub(super) fn release(
     file_bytes: u64,
     numbers: impl IntoIterator<Item = u32>,
 ) -> io::Result<std::fs::File> {
-    let file = disk::open(std::fs::File::options().write(true), journal)?;
+    let file = disk::open(OpenOptions::new().write(true), journal)?;
     // A journal that somebody has cut must not get its length back.
     if disk::length(&file)? >= file_bytes {
         for number in numbers {
