@@ -110,8 +110,9 @@ impl LoopDisk {
         reach("an unused file system", SOON, || {
             self.run("umount --quiet disk 2> /dev/null").then_some(())
         });
+        // Other tests' mount namespaces may have copies of the mount. Removing its directory ends those.
         assert!(
-            self.run("mount -o loop image disk"),
+            self.run("rmdir disk && mkdir disk && mount -o loop image disk"),
             "the file system recovers"
         );
     }
