@@ -176,8 +176,11 @@ impl Attachment {
             Durability::Written => Ok(()),
             Durability::Synced => disk::sync_data(file),
         });
-        if let Err(error) = released {
-            tracing::debug!(%error, "a replay may report a marker that is not needed as missing");
+        // A journal that is gone is not replayed.
+        if let Err(error) = released
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            tracing::warn!(%error, "cannot note in a journal that a segment no longer needs it; a replay may report a loss that is none");
         }
     }
 

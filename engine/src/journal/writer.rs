@@ -109,7 +109,7 @@ impl Journal {
         self.file.disk()
     }
 
-    /// Whether it takes an entry with so many bytes of batches now.
+    /// Whether it takes an entry with `bytes` of batches now.
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
         let (records, limits) = (self.records.borrow(), self.limits);
         let record = records.open.bytes.len().max(HEADER_BYTES) + ENTRY_HEADER_BYTES + bytes;

@@ -113,8 +113,14 @@ fn run_seed(seed: u64) {
         let _ = world.open();
         fault::unwatch().durable
     });
+    // An error in `Attachment::release` lets the replay miss a marker. Any other report needs a power loss.
+    let allowed = if may_lose_power {
+        0
+    } else {
+        lines.matches("markers are gone").count()
+    };
     assert!(
-        has_lost_power || !may_lose_power || !lines.contains("lost"),
+        has_lost_power || lines.matches("lost here").count() == allowed,
         "{lines}"
     );
     if may_lose_power && rng.one_in(2) {
