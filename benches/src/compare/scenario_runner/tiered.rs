@@ -236,8 +236,9 @@ impl BenchScenarioRunner<'_> {
         s3.proxy
             .fail(move |request| match (store, request.method.as_str()) {
                 (Store::Proxy, "PUT" | "POST") => Some(Fault::Discard),
-                (Store::Proxy, _) => None,
-                _ => Some(Fault::Stall),
+                (_, "PUT" | "POST") => Some(Fault::Stall),
+                // A leader lists the store before its first upload.
+                _ => None,
             });
         let node = TieredNode::start(Chiplog, options, &self.dir, settings)?;
         self.settle((options.rate as f64 * options.seconds) as u64 * 3 * RECORD_BYTES as u64);
