@@ -163,6 +163,7 @@ async fn run_node(
             Some(kraft) => kraft_broker::follow_and_unfence(shard, &kraft).await,
             None => {}
         }
+        ring::spawn(shard.node.directories.clone().forget_journal_losses());
         reconfigure_listeners::start(shard, listeners);
         ring::spawn(reload_stores::reload_forever(shard.clone()));
         monitor.set_state(BrokerLifecycleState::Running);

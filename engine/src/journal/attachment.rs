@@ -16,14 +16,11 @@ use crate::log::Log;
 use bytes::Bytes;
 use protocol::ids::{Offset, Position};
 use ring::file::File;
+use std::fs::OpenOptions;
 use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-
-/// Tools that clean up remove empty files.
-const MARKER_TEXT: &[u8] = b"The last records of this partition may be only in a journal of its log directory.\n\
-    Do not delete this file. A start of the node, or `chiplog segments replay`, completes the segment.\n";
 
 #[derive(Debug)]
 pub(crate) struct Attachment {
@@ -108,10 +105,18 @@ impl Attachment {
             return Ok(());
         }
         let marker = disk::create(&self.marker_path)?;
-        disk::write_at(&marker, MARKER_TEXT, 0)?;
+        disk::write_at(&marker, Marker::text(0).as_bytes(), 0)?;
         match self.durability {
             Durability::Written => Ok(()),
             Durability::Synced => disk::sync_all(&marker),
+        }
+    }
+
+    /// Notes in the marker, if it exists, that the journal has reached `position`. Blocking.
+    pub(super) fn note_position(&self, position: u64) -> io::Result<()> {
+        match disk::open(OpenOptions::new().write(true), &self.marker_path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            marker => disk::write_at(&marker?, Marker::text(position).as_bytes(), 0),
         }
     }
 

@@ -19,7 +19,7 @@ use std::fs::OpenOptions;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 
 /// The file that a log directory gets if this release is the first to use it.
 const ON_BY_DEFAULT: &str = "chiplog.journaling";
@@ -48,6 +48,8 @@ pub struct DirectoryJournals {
     directory: OnceLock<(PathBuf, MountedFileSystem)>,
     /// Locked while the mark is changed.
     existing: Mutex<BTreeSet<JournalId>>,
+    /// The files that mark opened logs as incomplete.
+    losses: Mutex<Vec<PathBuf>>,
     /// The size of their files.
     pub size_bytes: AtomicU64,
     /// The part of that which a replay would read.
@@ -96,6 +98,21 @@ impl LogDirectory {
 }
 
 impl DirectoryJournals {
+    /// Whether a log was opened that has [lost a journal](crate::log::Log::has_lost_journal).
+    pub fn have_losses(&self) -> bool {
+        !self.losses().is_empty()
+    }
+
+    /// Later starts no longer find that. To be called once the controller is sure to learn of it.
+    pub fn forget_losses(&self) -> io::Result<()> {
+        let files = std::mem::take(&mut *self.losses());
+        files.iter().try_for_each(|it| atomic_file::remove(it))
+    }
+
+    pub(crate) fn losses(&self) -> MutexGuard<'_, Vec<PathBuf>> {
+        self.losses.lock().expect("lock poisoned")
+    }
+
     pub(crate) fn are_on(&self) -> bool {
         self.directory.get().is_some()
     }

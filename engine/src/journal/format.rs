@@ -15,6 +15,8 @@ pub(crate) const ENTRY_HEADER_BYTES: usize = 12;
 const COVERED_FROM: usize = 12;
 pub(crate) const PAGE_BYTES: u64 = 4096;
 const ALIGNMENT_MIN: usize = 8;
+/// The start of a marker's last line.
+const REACHED: &str = "position=";
 
 /// A random number. Each record begins with it, so no client can send bytes that look like a record.
 /// It prints as the name of the journal's file.
@@ -55,6 +57,8 @@ pub(crate) struct Contents<'a> {
     pub(crate) is_synced: bool,
     /// Records other than the last one may be missing.
     pub(crate) is_damaged: bool,
+    /// The position after its newest record.
+    end: u64,
     pub(crate) file_bytes: u64,
     /// What follows `file_bytes`: a byte for each number.
     released: &'a [u8],
@@ -88,6 +92,19 @@ impl Marker {
             journal: JournalId::parse(parts.next()?)?,
         };
         (marker.to_string() == name).then_some(marker)
+    }
+
+    /// The content of a marker whose journal has reached this position.
+    pub(crate) fn text(position: u64) -> String {
+        format!(
+            "The last records of this partition may be only in a journal of its log directory.\n\
+             Do not delete this file. A start of the node, or `chiplog segments replay`, completes the segment.\n\
+             {REACHED}{position:020}\n"
+        )
+    }
+
+    pub(crate) fn position_in(text: &str) -> Option<u64> {
+        text.lines().last()?.strip_prefix(REACHED)?.parse().ok()
     }
 }
 
@@ -168,20 +185,26 @@ impl<'a> Contents<'a> {
         };
         let mut contents = Self {
             entries: Vec::new(),
+            end: last.checkpoint,
             file_bytes: last.file_bytes.into(),
             released: file.get(last.file_bytes as usize..).unwrap_or_default(),
             is_synced: last.durability == Durability::Synced,
             is_damaged: file.len() < last.file_bytes as usize,
         };
         records.retain(|it| it.header.position >= last.checkpoint);
-        let mut expected = last.checkpoint;
         for record in records {
             let mut rest = record.entries;
             (contents.entries).extend(std::iter::from_fn(|| Entry::split_off(&mut rest)));
-            contents.is_damaged |= record.header.position != expected || !rest.is_empty();
-            expected = record.header.next(record.bytes());
+            contents.is_damaged |= record.header.position != contents.end || !rest.is_empty();
+            contents.end = record.header.next(record.bytes());
         }
         Ok(contents)
+    }
+
+    /// Its markers show that the journal had reached `position`. Nothing else tells an older copy from the journal of an
+    /// earlier crash.
+    pub(crate) fn require(&mut self, position: u64) {
+        self.is_damaged |= self.end < position;
     }
 
     /// Whether the node itself may have removed the marker with this number.

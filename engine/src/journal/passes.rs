@@ -83,7 +83,25 @@ impl Journal {
         if durability == self.durability {
             self.checkpoint.set(start);
         }
-        Ok(())
+        match durability {
+            Durability::Written => self.note_position().await,
+            Durability::Synced => Ok(()),
+        }
+    }
+
+    /// One marker is enough for a replay to notice a journal that ends too early.
+    async fn note_position(&self) -> io::Result<()> {
+        let open = self
+            .attachments
+            .borrow()
+            .iter()
+            .rfind(|it| !it.is_closed())
+            .cloned();
+        let (Some(newest), position) = (open, self.position.get()) else {
+            return Ok(());
+        };
+        let note = move || essential(|| newest.note_position(position));
+        disk::offload(self.disk(), DiskCallKind::Write, note).await
     }
 
     async fn store(&self, some: &[Weak<Attachment>], durability: Durability) -> io::Result<()> {

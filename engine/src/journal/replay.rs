@@ -7,14 +7,13 @@
 mod found;
 mod segment;
 
-pub(crate) use found::{has_journals, markers_in};
+pub(crate) use found::{damaged_journals, has_journals, markers_in};
 
 use super::format::{Contents, Entry};
 use crate::directory::meta_properties::{self, MetaProperties};
 use crate::directory::partition_files::INCOMPLETE;
 use crate::directory::{CLEAN_SHUTDOWN, RECOVERY_POINTS, checkpoint};
 use crate::disk::atomic_file;
-use crate::disk::error::invalid_file;
 use crate::repair::Lock;
 use crate::segment::file_name::SegmentFileName;
 use crate::verify::Offsets;
@@ -60,7 +59,12 @@ pub fn may_lack_batches(segment: &Path) -> bool {
 }
 
 /// Replays the journals of a log directory that no node uses. See [`crate::directory::LogDirectory::open_among`] for `all`.
-pub fn replay_offline(directory: &Path, all: &[PathBuf]) -> io::Result<Replayed> {
+/// `report` gets each loss before its evidence is removed, since a later step may fail.
+pub fn replay_offline(
+    directory: &Path,
+    all: &[PathBuf],
+    report: &mut dyn FnMut(&Loss),
+) -> io::Result<Replayed> {
     if MetaProperties::read(directory)?.is_none() && journals_in(directory)?.is_empty() {
         return Err(refusal(
             directory,
@@ -68,7 +72,7 @@ pub fn replay_offline(directory: &Path, all: &[PathBuf]) -> io::Result<Replayed>
         ));
     }
     let _lock = Lock::take(directory, directory)?;
-    let replayed = replay(directory, all, &mut |_| {});
+    let replayed = replay(directory, all, report);
     // The caller may be root.
     let access = disk::metadata(directory)?;
     let is_changed = !replayed
@@ -100,7 +104,6 @@ pub(crate) fn replay_at_start(directory: &Path, all: &[PathBuf]) -> io::Result<(
     replayed.map(drop)
 }
 
-/// `report` gets each loss before its evidence is removed.
 fn replay(
     directory: &Path,
     all: &[PathBuf],
@@ -162,11 +165,8 @@ fn replay(
 impl Replayed {
     /// Copies the entries of one journal. Returns whether it has batches that no segment has got.
     fn add(&mut self, journal: &JournalFile, marked: &[&Marked]) -> io::Result<bool> {
-        let file = disk::read(&journal.path)?;
-        let contents = Contents::of(journal.id, &file).map_err(|version| {
-            let what = format!("a later release has written this journal, with version {version}");
-            invalid_file(&journal.path, what)
-        })?;
+        let file = journal.read()?;
+        let contents = journal.contents(&file, marked)?;
         let mut by_number: BTreeMap<u32, Vec<Entry<'_>>> = BTreeMap::new();
         for entry in &contents.entries {
             by_number.entry(entry.number).or_default().push(*entry);

@@ -50,19 +50,21 @@ pub(crate) fn clean_up(directory: &Path) -> io::Result<Vec<SegmentFileName>> {
 /// Reports the markers that no replay has removed: the partition came into its log directory without its journal.
 /// Returns whether that has happened, or a replay has reported a loss.
 pub(super) fn remove_markers(log: &Log, markers: &[Marker]) -> io::Result<bool> {
+    let incomplete = log.directory.join(partition_files::INCOMPLETE);
     for marker in markers {
         tracing::error!(
             directory = %log.directory.display(),
             "this partition was moved or copied without the journal {}; records from offset {} on are lost here, if there were any",
             marker.journal, log.log_end
         );
+        atomic_file::replace(&incomplete, &[])?;
         atomic_file::remove(&log.directory.join(marker.to_string()))?;
     }
-    let incomplete = log.directory.join(partition_files::INCOMPLETE);
-    if disk::exists(&incomplete)? {
-        return atomic_file::remove(&incomplete).map(|()| true);
+    let is_incomplete = disk::exists(&incomplete)?;
+    if is_incomplete {
+        log.health.journals.losses().push(incomplete);
     }
-    Ok(!markers.is_empty())
+    Ok(is_incomplete)
 }
 
 fn complete_swaps(directory: &Path, swaps: &[SegmentFileName]) -> io::Result<()> {

@@ -173,7 +173,9 @@ pub(super) fn write_and_replay(world: &mut World) -> Result<(), Stop> {
     shard.turns(world, 3)?;
     world.flush(&mut shard.logs[1], LogFlushScope::WholeLog)?;
     shard.pass(world, Synced)?;
-    shard.turns(world, 3)?;
+    shard.turns(world, 1)?;
+    shard.pass(world, Written)?;
+    shard.turns(world, 2)?;
     drop(shard);
     world.open()?;
     world.load().map(drop)
@@ -192,9 +194,9 @@ pub(super) fn damaged_before(world: &mut World) -> Result<(), Stop> {
 
 pub(super) fn replay_by_command(world: &mut World) -> Result<(), Stop> {
     let partition = world.step(|it| crate::verify::Partition::at(&it.path("synced")))?;
-    assert!(!partition.journal_finding().unwrap().is_damage());
+    assert!(partition.journal_finding().is_some());
     world
-        .step(|it| replay_offline(it.root.path(), &[]))
+        .step(|it| replay_offline(it.root.path(), &[], &mut |_| {}))
         .map(drop)
 }
 

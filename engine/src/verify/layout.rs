@@ -139,7 +139,7 @@ impl Partition {
         Ok(found)
     }
 
-    /// Says that its last records may be only in a journal, or that this journal is gone.
+    /// Says that its last records may be only in a journal, or that this journal is damaged or gone.
     pub fn journal_finding(&self) -> Option<Finding> {
         let marker = self.marker?;
         let journal = self.log_dir.path.join(marker.journal.to_string());
@@ -148,12 +148,14 @@ impl Partition {
         let is_lost = self.log_dir.is_formatted
             && !exists(&journal)
             && exists(&self.path.join(marker.to_string()));
-        let (kind, state) = match is_lost {
-            true => (Kind::Missing, ", which is missing"),
-            false => (
+        let (kind, state) = match self.log_dir.is_damaged(marker.journal) {
+            _ if is_lost => (Kind::Missing, ", which is missing".into()),
+            Ok(true) => (Kind::Missing, ", which is damaged or incomplete".into()),
+            Ok(false) => (
                 Kind::Note,
-                ". If the node is stopped, `chiplog segments replay` adds them",
+                ". If the node is stopped, `chiplog segments replay` adds them".into(),
             ),
+            Err(error) => (Kind::Note, format!(", which could not be checked: {error}")),
         };
         let cause = format!(
             "its last records may be only in the journal {}{state}",

@@ -7,6 +7,8 @@ use crate::directory::{
     CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, LOG_STARTS, METADATA_TOPIC, RECOVERY_POINTS,
     checkpoint,
 };
+use crate::journal::format::JournalId;
+use crate::journal::replay::damaged_journals;
 use crate::segment::sealed::modified;
 use crate::{TopicPartition, disk};
 use protocol::batch::BatchView;
@@ -33,6 +35,7 @@ pub(crate) struct LogDir {
     pub(super) cleaned: Offsets,
     pub(super) findings: Vec<Finding>,
     topic_ids: OnceLock<HashMap<String, Uuid>>,
+    damaged_journals: OnceLock<io::Result<Vec<JournalId>>>,
 }
 
 impl LogDir {
@@ -92,6 +95,13 @@ impl LogDir {
                 )
             })
             .collect())
+    }
+
+    pub(super) fn is_damaged(&self, journal: JournalId) -> Result<bool, &io::Error> {
+        let all = self
+            .damaged_journals
+            .get_or_init(|| damaged_journals(&self.path));
+        all.as_ref().map(|it| it.contains(&journal))
     }
 
     /// `None` also without a readable metadata log, which has its own check.

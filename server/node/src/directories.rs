@@ -287,6 +287,21 @@ impl LogDirectories {
         self.former_ids.contains(&id)
     }
 
+    /// To be called when the node serves. Until then a further start must find the same losses.
+    pub async fn forget_journal_losses(self: Arc<Self>) {
+        for n in (0..self.all.len()).filter(|n| self.all[*n].health().journals.have_losses()) {
+            let this = self.clone();
+            let forget = move || this.all[n].health().journals.forget_losses();
+            if let Err(error) = self
+                .disk_at(n)
+                .offload(ring::DiskCallKind::Slow, forget)
+                .await
+            {
+                tracing::warn!(%error, "could not remove a file; the next start takes its log for incomplete again");
+            }
+        }
+    }
+
     /// Decides which directories may have journals, before their logs are loaded. Blocking.
     pub fn configure_journals(&self, setting: engine::journal::Setting) {
         for n in (0..self.for_partitions).filter(|n| self.is_usable(*n)) {

@@ -19,12 +19,15 @@ pub struct Options {
 pub(super) fn run(options: &Options, out: &mut dyn Write) -> io::Result<Status> {
     let mut status = Status::Sound;
     for directory in &options.directories {
-        let replayed = replay_offline(directory, &options.directories)?;
-        for loss in &replayed.losses {
-            writeln!(out, "DAMAGED {}", single_line(&loss.to_string()))?;
+        let mut losses = Vec::new();
+        let replayed = replay_offline(directory, &options.directories, &mut |it| {
+            losses.push(it.to_string())
+        });
+        for loss in losses {
+            writeln!(out, "DAMAGED {}", single_line(&loss))?;
             status = Status::Damaged;
         }
-        let line = format!("{}: {replayed}", directory.display());
+        let line = format!("{}: {}", directory.display(), replayed?);
         writeln!(out, "{}", single_line(&line))?;
     }
     Ok(status)

@@ -1,6 +1,8 @@
 //! Finds the journals and the markers that a replay needs. Blocking.
 
-use crate::journal::format::{JournalId, Marker};
+use crate::disk::atomic_file;
+use crate::disk::error::invalid_file;
+use crate::journal::format::{Contents, JournalId, Marker};
 use crate::verify::layout::{list, name_of, partitions_in};
 use crate::{PartitionDirectoryKind, TopicPartition, disk};
 use std::io;
@@ -21,9 +23,36 @@ pub(super) struct JournalFile {
 pub(super) struct Marked {
     pub(super) directory: PathBuf,
     pub(super) marker: Marker,
+    /// The journal had at least this position.
+    reached: u64,
 }
 
 impl JournalFile {
+    pub(super) fn read(&self) -> io::Result<Vec<u8>> {
+        disk::read(&self.path)
+    }
+
+    /// `marked` are its markers, which were read before `file`.
+    pub(super) fn contents<'a>(
+        &self,
+        file: &'a [u8],
+        marked: &[&Marked],
+    ) -> io::Result<Contents<'a>> {
+        let mut contents = Contents::of(self.id, file).map_err(|version| {
+            let what = format!("a later release has written this journal, with version {version}");
+            invalid_file(&self.path, what)
+        })?;
+        marked.iter().for_each(|it| contents.require(it.reached));
+        Ok(contents)
+    }
+
+    /// A file that is written while it is read seems to have gaps.
+    fn is_damaged(&self, marked: &[Marked]) -> io::Result<bool> {
+        let own = Vec::from_iter(marked.iter().filter(|it| it.is_of(self)));
+        let file = self.read()?;
+        Ok(self.contents(&file, &own)?.is_damaged && self.read()? == file)
+    }
+
     pub(super) fn keep(&self) -> io::Result<()> {
         let kept = self.path.with_file_name(format!("{}{KEPT}", self.id));
         disk::rename(&self.path, &kept)
@@ -39,6 +68,17 @@ impl Marked {
 /// Whether a log directory has journals that were not replayed.
 pub(crate) fn has_journals(directory: &Path) -> io::Result<bool> {
     Ok(journals_in(directory)?.iter().any(|it| !it.is_kept))
+}
+
+/// The journals of a log directory that a replay would find damaged. A node may be using them.
+pub(crate) fn damaged_journals(directory: &Path) -> io::Result<Vec<JournalId>> {
+    let (marked, mut damaged) = (marked_in(directory)?, Vec::new());
+    for journal in journals_in(directory)? {
+        if journal.is_damaged(&marked)? {
+            damaged.push(journal.id);
+        }
+    }
+    Ok(damaged)
 }
 
 pub(super) fn journals_in(directory: &Path) -> io::Result<Vec<JournalFile>> {
@@ -89,8 +129,15 @@ fn marked_in(directory: &Path) -> io::Result<Vec<Marked>> {
             TopicPartition::from_directory_name(name_of(&directory))
         {
             for marker in markers_in(&directory)? {
-                let directory = directory.clone();
-                marked.push(Marked { directory, marker });
+                let text = match atomic_file::read(&directory.join(marker.to_string())) {
+                    Err(error) if error.kind() == io::ErrorKind::InvalidData => None,
+                    text => text?,
+                };
+                marked.push(Marked {
+                    directory: directory.clone(),
+                    marker,
+                    reached: text.and_then(|it| Marker::position_in(&it)).unwrap_or(0),
+                });
             }
         }
     }

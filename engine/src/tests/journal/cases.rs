@@ -145,7 +145,7 @@ fn a_torn_end_is_cut() {
 fn damage_is_reported_with_its_offsets_and_remembered() {
     let world = &mut World::new();
     damaged_before(world).unwrap();
-    let loss = replay_offline(world.root.path(), &[])
+    let loss = replay_offline(world.root.path(), &[], &mut |_| {})
         .unwrap()
         .losses
         .remove(0)
@@ -154,11 +154,39 @@ fn damage_is_reported_with_its_offsets_and_remembered() {
         loss.contains("is damaged; lost here: offsets 3 to 5"),
         "{loss}"
     );
-    let log = restart(world).0;
-    assert_eq!(
-        (log.log_end_offset(), log.has_lost_journal()),
-        (Offset(3), true)
-    );
+    for _ in 0..2 {
+        let log = restart(world).0;
+        assert_eq!(
+            (log.log_end_offset(), log.has_lost_journal()),
+            (Offset(3), true)
+        );
+    }
+    world.directory().health().journals.forget_losses().unwrap();
+    assert!(!restart(world).0.has_lost_journal());
+}
+
+#[test]
+fn an_older_copy_of_a_journal_is_reported() {
+    for topic in ["large", "synced"] {
+        let (mut world, mut shard) = with_pending(topic);
+        let (path, older) = (world.path(topic), fs::read(shard.journal_file()).unwrap());
+        shard.turns(&mut world, 1).unwrap();
+        shard.pass(&mut world, Written).unwrap();
+        shard.turns(&mut world, 1).unwrap();
+        let is_sound = || {
+            verify(&Partition::at(&path).unwrap(), &mut drop)
+                .unwrap()
+                .is_sound()
+        };
+        assert!(is_sound());
+        fs::write(shard.journal_file(), older).unwrap();
+        assert!(!is_sound());
+        let (log, lines) = restart(&mut world);
+        assert!(
+            log.has_lost_journal() && lines.contains("are lost here"),
+            "{lines}"
+        );
+    }
 }
 
 #[test]
@@ -259,7 +287,7 @@ fn tools_know_that_a_segment_may_be_incomplete() {
                 .to_string()
                 .contains("segments replay")
     );
-    replay_offline(world.root.path(), &[]).unwrap();
+    replay_offline(world.root.path(), &[], &mut |_| {}).unwrap();
     assert!(!may_lack() && repair().is_ok());
 }
 
