@@ -167,6 +167,11 @@ impl<'a> Contents<'a> {
     pub(crate) fn of(id: JournalId, file: &'a [u8]) -> Result<Self, u16> {
         let (mut records, mut rest) = (Vec::new(), file);
         while !rest.is_empty() {
+            // Most of a young journal, and the padding of synced records.
+            if let Some(after) = rest.strip_prefix(&[0; 256]) {
+                rest = after;
+                continue;
+            }
             let record = Record::parse(id, rest);
             let bytes = record.as_ref().map_or(1, Record::bytes);
             rest = &rest[bytes.next_multiple_of(ALIGNMENT_MIN).min(rest.len())..];
