@@ -8,8 +8,9 @@ use chiplog_tests::load::LoadProgress;
 use chiplog_tests::state::{SOON, reach_in_steps};
 use rustix::process::Signal;
 
-use crate::SESSION_TIMEOUT;
+use crate::power::Disks;
 use crate::schedule::{Fault, Restart, other_hosts};
+use crate::{BROKERS, SESSION_TIMEOUT};
 
 /// A partition between two brokers lasts long enough for leaders to give up on a follower.
 const PARTITION_TIME: Duration = SESSION_TIMEOUT.saturating_mul(2);
@@ -17,7 +18,7 @@ const PARTITION_TIME: Duration = SESSION_TIMEOUT.saturating_mul(2);
 const OUTAGE_GAP_MAX: Duration = Duration::from_secs(10);
 
 /// Returns when the fault is repaired. The cluster may still be recovering.
-pub fn apply(fault: Fault, cluster: &mut Cluster, progress: &LoadProgress) {
+pub fn apply(fault: Fault, cluster: &mut Cluster, disks: &mut Disks, progress: &LoadProgress) {
     match fault {
         Fault::Kill(id, when) => {
             cluster[id].kill();
@@ -40,7 +41,7 @@ pub fn apply(fault: Fault, cluster: &mut Cluster, progress: &LoadProgress) {
         Fault::OneWay(cut) => partition(&[cut], cluster, progress),
         Fault::KillController(when) => kill_controller(when, cluster, progress),
         Fault::MetadataServiceDown(_) if is_combined(cluster) => {
-            apply(Fault::KillAll, cluster, progress)
+            apply(Fault::KillAll, cluster, disks, progress)
         }
         Fault::MetadataServiceDown(outage) => {
             match &mut cluster.quorum {
@@ -58,6 +59,18 @@ pub fn apply(fault: Fault, cluster: &mut Cluster, progress: &LoadProgress) {
             }
             // Sessions that the brokers have given up expire only now.
             hold(2 * SESSION_TIMEOUT);
+        }
+        Fault::PowerLoss(id, when) => {
+            disks.lose_power(&[id], cluster);
+            restart(id, when, cluster, progress);
+        }
+        Fault::PowerLossExcept(id) => {
+            disks.lose_power(&[id % 3 + 1, (id + 1) % 3 + 1], cluster);
+            cluster.start_all_again();
+        }
+        Fault::PowerLossOfAll => {
+            disks.lose_power(&BROKERS, cluster);
+            cluster.start_all_again();
         }
         Fault::KillAll => {
             cluster.stop_all_by(Signal::KILL);
@@ -83,11 +96,9 @@ fn restart(id: i32, when: Restart, cluster: &mut Cluster, progress: &LoadProgres
 
 fn kill_controller(when: Restart, cluster: &mut Cluster, progress: &LoadProgress) {
     let Some(quorum) = cluster.quorum.as_mut().filter(|it| !it.is_combined()) else {
-        return apply(
-            Fault::Kill(cluster.active_controller(), when),
-            cluster,
-            progress,
-        );
+        let id = cluster.active_controller();
+        cluster[id].kill();
+        return restart(id, when, cluster, progress);
     };
     let active = quorum.active();
     quorum[active].kill();

@@ -1,11 +1,13 @@
-//! Shows: clients of three brokers observe no anomaly while brokers are killed, paused and cut off, and while
+//! Shows: clients of three brokers observe no anomaly while brokers are killed, paused, cut off and lose power, and while
 //! ZooKeeper or the KRaft controllers are down. After each fault the cluster recovers, and at the end all replicas are equal.
 //!
 //! `schedule` draws faults from a seed, and `faults` applies them. A seed repeats the faults, but not the timing of
 //! the processes. `cargo xtask chaos` selects longer runs.
 
 mod faults;
+mod linearizability;
 mod options;
+mod power;
 mod schedule;
 
 use std::fs;
@@ -17,11 +19,15 @@ use std::time::{Duration, Instant};
 use chiplog_tests::cluster::{
     BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, MetadataService, Network,
 };
-use chiplog_tests::load::{Load, LoadOptions, LoadPace};
+use chiplog_tests::load::{Load, LoadOptions};
+use chiplog_tests::node::KafkaRelease;
 use chiplog_tests::own_network;
 use chiplog_tests::paths::target_directory;
+use chiplog_tests::share::{self, Queue};
 
+use linearizability::Porcupine;
 use options::Options;
+use power::Disks;
 use schedule::Schedule;
 
 /// The ids of the brokers.
@@ -32,6 +38,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
 #[test]
 fn faults_cause_no_anomaly() {
     let options = Options::from_environment();
+    let porcupine = options.uses_porcupine.then(Porcupine::build);
     if !own_network::enter(
         "faults_cause_no_anomaly",
         "localhost",
@@ -40,7 +47,16 @@ fn faults_cause_no_anomaly() {
         return;
     }
     println!("{options}");
-    let mut cluster = start_cluster(options.kafka, options.pace);
+    let loses_power = options.faults.iter().any(|it| it.starts_with("power"));
+    let Some(mut disks) = (if loses_power {
+        Disks::mount()
+    } else {
+        Some(Disks::default())
+    }) else {
+        return;
+    };
+    let mut cluster = start_cluster(&options, &disks);
+    disks.link(&cluster);
     let mut load = Load::start_with(
         &cluster,
         LoadOptions {
@@ -55,10 +71,24 @@ fn faults_cause_no_anomaly() {
         &[],
     );
     let outcome = catch_unwind(AssertUnwindSafe(|| {
-        run_rounds(&options, &mut cluster, &load);
+        let queue = has_levels_of_kafka_4(&options).then(|| {
+            load.add_group_of_kafka_4();
+            Queue::start(&cluster)
+        });
+        run_rounds(&options, &mut cluster, &mut disks, &load, queue.as_ref());
+        if let Some(queue) = queue {
+            queue.finish(&cluster);
+        }
         load.finish(&cluster);
+        if options.ends_with_loss() {
+            disks.lose_unflushed(&mut cluster);
+        }
     }));
-    if let Err(panic) = outcome {
+    // Each checker gives its result, whatever the other has found.
+    let judged = catch_unwind(AssertUnwindSafe(|| {
+        porcupine.and_then(|it| load.timeline().map(|lines| it.assert_linearizable(&lines)))
+    }));
+    if let Err(panic) = outcome.and(judged) {
         let directory = target_directory().join(format!("chaos/{}", options.seed));
         fs::create_dir_all(&directory).expect("writable");
         fs::write(directory.join("history.txt"), load.history()).expect("writable");
@@ -73,10 +103,18 @@ fn faults_cause_no_anomaly() {
     println!("no anomaly, and all replicas are equal");
 }
 
-fn run_rounds(options: &Options, cluster: &mut Cluster, load: &Load) {
+fn run_rounds(
+    options: &Options,
+    cluster: &mut Cluster,
+    disks: &mut Disks,
+    load: &Load,
+    queue: Option<&Queue>,
+) {
     let begin = Instant::now();
     let is_combined = faults::is_combined(cluster);
-    let faults = Schedule::new(options.seed, &options.faults, options.outage, is_combined);
+    let mut kinds = options.faults.clone();
+    kinds.retain(|it| *it != "power-all" || !options.ends_with_loss());
+    let faults = Schedule::new(options.seed, &kinds, options.outage, is_combined);
     for (round, fault) in (1..).zip(faults) {
         if options.ends_before(round, begin.elapsed()) {
             break;
@@ -86,25 +124,52 @@ fn run_rounds(options: &Options, cluster: &mut Cluster, load: &Load) {
         println!("{round:3} at {seconds:4} s, controller {controller}: {fault:?}");
         let fault_begin = Instant::now();
         let figures = load.measure(|| {
-            faults::apply(fault, cluster, load.progress());
+            faults::apply(fault, cluster, disks, load.progress());
             cluster.wait_until_settled();
         });
+        queue.inspect(|it| it.wait_for_progress());
         let seconds = fault_begin.elapsed().as_secs_f64();
         println!("    recovered after {seconds:.1} s; {figures}");
         faults::hold(options.interval.saturating_sub(fault_begin.elapsed()));
     }
 }
 
-/// The first `kafka` brokers are Kafka.
-fn start_cluster(kafka: usize, pace: LoadPace) -> Cluster {
-    let segment_bytes = (65536 / pace.slowdown()).to_string();
+/// Whether all nodes have share groups and the consumer protocol.
+fn has_levels_of_kafka_4(options: &Options) -> bool {
+    let is_kafka_4 =
+        KraftQuorumOptions::selected().is_some_and(|it| it.release == KafkaRelease::V4_3);
+    options.kafka == 0 && (is_kafka_4 || has_own_quorum())
+}
+
+fn has_own_quorum() -> bool {
+    KraftQuorumOptions::selected().is_some_and(|it| it.kinds == [BrokerKind::Chiplog])
+}
+
+/// The first brokers are those of Kafka.
+fn start_cluster(options: &Options, disks: &Disks) -> Cluster {
+    let segment_bytes = (65536 / options.pace.slowdown()).to_string();
     let timeout_ms = SESSION_TIMEOUT.as_millis().to_string();
     let mut kinds = [BrokerKind::Chiplog; 3];
-    kinds[..kafka].fill(BrokerKind::Kafka);
+    kinds[..options.kafka].fill(BrokerKind::Kafka);
+    let mut quorum = KraftQuorumOptions::selected();
+    if let Some(quorum) = quorum.as_mut().filter(|_| has_levels_of_kafka_4(options)) {
+        quorum.release_version = "4.3";
+    }
     Cluster::start(ClusterOptions {
-        adapt: &|_, setup| {
-            setup
-                .set("zookeeper.session.timeout.ms", &timeout_ms)
+        adapt: &|id, setup| {
+            // Silence shortens only the default timeout.
+            let mut setup = match has_own_quorum() {
+                true => setup.without("zookeeper.session.timeout.ms"),
+                false => setup.set("zookeeper.session.timeout.ms", &timeout_ms),
+            };
+            if has_levels_of_kafka_4(options) {
+                setup = share::quick(setup);
+            }
+            if options.flushes {
+                setup = setup.set("log.flush.interval.messages", "1");
+            }
+            disks
+                .adapt(id, setup)
                 .set("replica.lag.time.max.ms", &timeout_ms)
                 .set("auto.create.topics.enable", "false")
                 // Recovery and truncation cross the ends of segments.
@@ -113,8 +178,7 @@ fn start_cluster(kafka: usize, pace: LoadPace) -> Cluster {
                 .set("log.cleaner.enable", "false")
         },
         network: Network::Namespaces,
-        metadata: KraftQuorumOptions::selected()
-            .map_or_else(MetadataService::own_zookeeper, MetadataService::Kraft),
+        metadata: quorum.map_or_else(MetadataService::own_zookeeper, MetadataService::Kraft),
         ..ClusterOptions::replicated(kinds)
     })
 }
@@ -135,7 +199,7 @@ fn save_logs(cluster: &Cluster, directory: &Path) {
         // An earlier run may have had the same seed. Files that vanish while they are copied do no harm.
         let _ = fs::remove_dir_all(&data);
         let _ = Command::new("cp")
-            .arg("-r")
+            .arg("-rH")
             .args([broker.log_directory(), data])
             .output();
     }

@@ -1,8 +1,8 @@
 //! The options of a run, from the variables `CHIPLOG_SEED` and `CHIPLOG_CHAOS_*`. `cargo xtask chaos --help` explains them.
 //! Without any the run is the short one of `check`.
 
-use std::fmt;
 use std::time::Duration;
+use std::{fmt, fs};
 
 use chiplog_tests::load::{Acks, LoadPace};
 use chiplog_tests::rng::replayed_seed;
@@ -24,6 +24,9 @@ pub struct Options {
     /// The number of brokers that are Kafka.
     pub kafka: usize,
     pub acks: Acks,
+    /// Whether all topics have `flush.messages=1`.
+    pub flushes: bool,
+    pub uses_porcupine: bool,
     /// Reduced only in the short run.
     pub pace: LoadPace,
     rounds: Option<u64>,
@@ -39,7 +42,12 @@ impl Options {
             found.unwrap_or_else(|| panic!("--faults: {name:?} is not one of {known:?}"))
         };
         let faults = match variable("FAULTS").as_deref().unwrap_or(SHORT_RUN) {
-            "all" => known.to_vec(),
+            // Only root can mount loop devices.
+            "all" => Vec::from_iter(
+                known
+                    .into_iter()
+                    .filter(|it| !it.starts_with("power") || is_root()),
+            ),
             names => names.split(',').map(find).collect(),
         };
         let minutes = number("MINUTES");
@@ -56,11 +64,18 @@ impl Options {
                 Some(1) => Acks::Leader,
                 Some(other) => panic!("--acks {other}: only 1 can be chosen instead of all"),
             },
+            flushes: number("FLUSH") == Some(1),
+            uses_porcupine: number("PORCUPINE") == Some(1),
             pace: variable("FAULTS").map_or(LoadPace::Reduced, |_| LoadPace::Full),
             rounds: number("ROUNDS").or(minutes.is_none().then_some(faults.len() as u64)),
             minutes,
             faults,
         }
+    }
+
+    /// Whether `power-all` comes once, after the clients: they could not go on after the loss that it may cause.
+    pub fn ends_with_loss(&self) -> bool {
+        self.faults.contains(&"power-all") && !self.flushes
     }
 
     /// Whether the run is over before this round, counted from 1.
@@ -83,6 +98,8 @@ impl fmt::Display for Options {
             ("outage", Some(self.outage.as_secs())),
             ("kafka", (self.kafka > 0).then_some(self.kafka as u64)),
             ("acks", (self.acks == Acks::Leader).then_some(1)),
+            ("flush", self.flushes.then_some(1)),
+            ("porcupine", self.uses_porcupine.then_some(1)),
         ] {
             if let Some(value) = value {
                 write!(f, " --{name} {value}")?;
@@ -93,6 +110,11 @@ impl fmt::Display for Options {
             Err(_) => Ok(()),
         }
     }
+}
+
+/// The root of a user namespace does not count.
+fn is_root() -> bool {
+    fs::File::open("/dev/loop-control").is_ok()
 }
 
 fn variable(name: &str) -> Option<String> {

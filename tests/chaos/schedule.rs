@@ -28,6 +28,11 @@ pub enum Fault {
     KillController(Restart),
     /// SIGKILL for all brokers at once.
     KillAll,
+    /// A broker ends, and loses what its disk has not written.
+    PowerLoss(i32, Restart),
+    /// The same for the two other brokers.
+    PowerLossExcept(i32),
+    PowerLossOfAll,
 }
 
 /// When a broker that has ended is started.
@@ -40,7 +45,7 @@ pub enum Restart {
 type Draw = fn(&mut Schedule) -> Fault;
 
 /// The kinds of faults, by their names in the options.
-pub const KINDS: [(&str, Draw); 9] = [
+pub const KINDS: [(&str, Draw); 12] = [
     ("kill", |it| Fault::Kill(it.broker(), it.restart())),
     ("stop", |it| Fault::Stop(it.broker(), it.restart())),
     ("pause", |it| Fault::Pause(it.broker())),
@@ -53,9 +58,12 @@ pub const KINDS: [(&str, Draw); 9] = [
     ("zookeeper", |it| Fault::MetadataServiceDown(it.outage)),
     ("controller", |it| Fault::KillController(it.restart())),
     ("kill-all", |_| Fault::KillAll),
+    ("power", |it| Fault::PowerLoss(it.broker(), it.restart())),
+    ("power-two", |it| Fault::PowerLossExcept(it.broker())),
+    ("power-all", |_| Fault::PowerLossOfAll),
 ];
 
-/// An endless sequence of faults.
+/// A sequence of faults, which is endless if any kind is selected.
 pub struct Schedule {
     rng: Rng,
     outage: Duration,
@@ -116,6 +124,7 @@ impl Iterator for Schedule {
     type Item = Fault;
 
     fn next(&mut self) -> Option<Fault> {
+        self.selected.first()?;
         if self.remaining.is_empty() {
             self.remaining.clone_from(&self.selected);
         }

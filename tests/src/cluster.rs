@@ -235,11 +235,13 @@ impl Cluster {
         });
     }
 
-    /// Starts all brokers at the same time after they have ended. One alone would wait for a majority of voters.
+    /// Starts all brokers that have ended, at the same time. One alone would wait for a majority of voters.
     pub fn start_all_again(&mut self) {
         thread::scope(|scope| {
             for broker in self.brokers.values_mut() {
-                scope.spawn(|| broker.start_again());
+                if !broker.is_running() {
+                    scope.spawn(|| broker.start_again());
+                }
             }
         });
     }

@@ -11,6 +11,7 @@ mod group;
 mod history;
 mod progress;
 mod reader;
+mod timeline;
 mod word_count;
 mod writer;
 
@@ -123,6 +124,7 @@ pub struct Load {
 
 /// What the clients share.
 struct LoadContext {
+    began: Instant,
     bootstrap: String,
     options: LoadOptions,
     pace: LoadPace,
@@ -164,6 +166,7 @@ impl Load {
             )
             .chain(options.streams.then_some(ClientActivity::Count));
         let context = Arc::new(LoadContext {
+            began: Instant::now(),
             bootstrap: cluster.bootstrap(),
             options,
             pace,
@@ -280,6 +283,12 @@ impl Load {
     /// The observations so far, one in each line.
     pub fn history(&self) -> String {
         self.context.history().to_string()
+    }
+
+    /// The operations with their times, once all records were read to the end.
+    pub fn timeline(&self) -> Option<String> {
+        self.context.ends.get()?;
+        Some(timeline::lines(&self.context.history(), self.context.began))
     }
 
     /// The successes of the clients.

@@ -69,11 +69,16 @@ impl LoopDisk {
         self.directory.path().join("disk/data")
     }
 
-    /// The bytes that `df` shows as available, once all changes are written.
-    pub fn available_bytes(&self) -> u64 {
+    /// Writes all changes to its device.
+    pub fn sync(&self) {
         let root = File::open(self.directory.path().join("disk")).expect("it is mounted");
         rustix::fs::syncfs(&root).expect("the file system can be written");
-        let found = rustix::fs::fstatvfs(&root).expect("it has a size");
+    }
+
+    /// The bytes that `df` shows as available, once all changes are written.
+    pub fn available_bytes(&self) -> u64 {
+        self.sync();
+        let found = rustix::fs::statvfs(self.directory.path().join("disk")).expect("it has a size");
         found.f_bavail * found.f_frsize
     }
 

@@ -358,7 +358,7 @@ impl Node {
         }
     }
 
-    fn address(&self) -> SocketAddr {
+    pub(crate) fn address(&self) -> SocketAddr {
         (self.setup.host.unwrap_or(Ipv4Addr::LOCALHOST), self.port).into()
     }
 

@@ -2,7 +2,7 @@
 //!
 //! It fetches the committed offset before each commit, because that would hide the loss of the previous one.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::error::KafkaResult;
@@ -22,13 +22,12 @@ pub fn run(group: &'static str, context: &LoadContext) {
         .set("enable.auto.commit", "false")
         .create()
         .expect("valid settings");
-    let record = |event| {
-        context
-            .history()
-            .groups
-            .entry(group)
-            .or_default()
-            .push(event)
+    let mut call = Instant::now();
+    let mut record = |event| {
+        let (mut history, end) = (context.history(), Instant::now());
+        history.groups.entry(group).or_default().push(event);
+        history.timeline.groups.push((group, event, [call, end]));
+        call = Instant::now();
     };
     for offset in (1..).take_while(|_| context.goes_on_after(BETWEEN_COMMITS)) {
         match fetch(&consumer) {

@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Instant;
 
 use super::PLAIN;
+use super::timeline::Timeline;
 
 /// A topic's name and the number of a partition.
 pub type Partition = (&'static str, i32);
@@ -65,6 +66,7 @@ pub enum MemberEvent {
 /// The observations of all clients. It is displayed with one in each line.
 #[derive(Clone, Default)]
 pub struct History {
+    pub timeline: Timeline,
     pub sent: BTreeMap<Record, SentRecord>,
     /// By writer and number.
     pub transactions: BTreeMap<(&'static str, u64), WriteOutcome>,

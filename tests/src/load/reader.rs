@@ -84,7 +84,13 @@ pub fn run(context: &LoadContext, observe: impl Fn(ConsumedRecord)) {
                 unfinished
                     .entry(record.partition)
                     .and_modify(|it| *it = Instant::now());
-                observe(ConsumedRecord { record, offset });
+                let read = ConsumedRecord { record, offset };
+                observe(read);
+                context
+                    .history()
+                    .timeline
+                    .reads
+                    .push((read, Instant::now()));
                 context
                     .progress
                     .succeed(ClientActivity::Read(record.partition));

@@ -162,6 +162,11 @@ impl<'a> Writer<'a> {
             offset: None,
         };
         self.context.history().sent.insert(record, in_flight);
+        self.context
+            .history()
+            .timeline
+            .sent
+            .insert(record, Instant::now());
         let value = encode(record);
         let message = BaseRecord::<(), str>::to(partition.0).partition(partition.1);
         self.producer
@@ -203,7 +208,10 @@ impl ProducerContext for DeliveryRecorder {
                     outcome: WriteOutcome::Succeeded,
                     offset: Some(message.offset()).filter(|offset| *offset >= 0),
                 };
-                self.context.history().sent.insert(record, acknowledged);
+                let mut history = self.context.history();
+                history.sent.insert(record, acknowledged);
+                history.timeline.acknowledged.insert(record, Instant::now());
+                drop(history);
                 self.context
                     .progress
                     .succeed(ClientActivity::Produce(record.partition));

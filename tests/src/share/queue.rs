@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
@@ -36,7 +37,7 @@ pub struct Queue {
 }
 
 struct Context {
-    ports: Vec<u16>,
+    addresses: Vec<SocketAddr>,
     began: Instant,
     writers_stop: AtomicBool,
     consumers_stop: AtomicBool,
@@ -68,7 +69,7 @@ impl Queue {
             .flat_map(|it| (0..PARTITIONS).map(|n| it.with_number(n)));
         let mut queue = Queue {
             context: Arc::new(Context {
-                ports: cluster.brokers().map(Node::port).collect(),
+                addresses: cluster.brokers().map(Node::address).collect(),
                 began: Instant::now(),
                 writers_stop: AtomicBool::default(),
                 consumers_stop: AtomicBool::default(),
@@ -270,9 +271,9 @@ impl Context {
 
     /// Connects to one broker after the other, each time `client` returns.
     fn try_brokers(&self, stop: &AtomicBool, client: impl Fn(Connection)) {
-        let mut ports = self.ports.iter().cycle();
+        let mut addresses = self.addresses.iter().cycle();
         reach_in_steps(2 * POLL, "the client is stopped", Duration::MAX, || {
-            if let Ok(connection) = Connection::open(*ports.next()?) {
+            if let Ok(connection) = Connection::open_at(*addresses.next()?) {
                 client(connection);
             }
             stop.load(Relaxed).then_some(())

@@ -78,12 +78,19 @@ const EPOLL_ENGINE_SKIPPED: &[&str] = &[
 const CLIENTS_IN_CLUSTER: &[&str] = &["--test-threads=1", "--skip=secured::", "--skip=releases::"];
 const WITH_CLUSTER: EnvVariable = ("CHIPLOG_TEST_CLUSTER", "1");
 const ALL_FAULTS: EnvVariable = ("CHIPLOG_CHAOS_FAULTS", "all");
+const PORCUPINE: EnvVariable = ("CHIPLOG_CHAOS_PORCUPINE", "1");
+const FLUSH: EnvVariable = ("CHIPLOG_CHAOS_FLUSH", "1");
 
 /// The runs that a full check repeats under other KRaft controllers: the program, the value of `CHIPLOG_TEST_KRAFT`,
 /// arguments and more variables.
 const KRAFT_RUNS: &[(&str, &str, &[&str], &[EnvVariable])] = &[
-    (CHAOS, "3.9,three", &[], &[ALL_FAULTS]),
-    (CHAOS, "chiplog,combined,dynamic", &[], &[ALL_FAULTS]),
+    (CHAOS, "3.9,three", &[], &[ALL_FAULTS, PORCUPINE]),
+    (
+        CHAOS,
+        "chiplog,combined,dynamic",
+        &[],
+        &[ALL_FAULTS, PORCUPINE, FLUSH],
+    ),
     (CLIENTS, "4.3,dynamic", CLIENTS_IN_CLUSTER, &[WITH_CLUSTER]),
     (
         CLIENTS,
@@ -189,7 +196,11 @@ fn first_run(program: &TestProgram, coverage: Suite) -> Job {
         return test_job(name, program, &["--skip=long::"], &[]);
     }
     let mut variables = vec![("CHIPLOG_FULL", "1")];
-    variables.extend((name == CHAOS).then_some(ALL_FAULTS));
+    variables.extend(
+        [ALL_FAULTS, PORCUPINE]
+            .into_iter()
+            .filter(|_| name == CHAOS),
+    );
     // Most tests of clients start several programs.
     let arguments = (name == CLIENTS).then_some("--test-threads=1");
     test_job(name, program, arguments.as_slice(), &variables)
