@@ -373,9 +373,10 @@ mod long {
             serde_json::json!(["Kafka", "Kafka-4"])
         );
         for side in ["chiplog", "kafka", "kafka_4"] {
-            // No leader is elected before the session of the killed one can have ended.
+            // Kafka elects no leader before the session of the killed one can have ended.
             let after_kill = "leader of 2: kill -9 to writes in all, ms";
-            assert!(median(&json, "fail-over", after_kill, side) > 4_000.0);
+            let ms_min = if side == "chiplog" { 0.0 } else { 4_000.0 };
+            assert!(median(&json, "fail-over", after_kill, side) > ms_min);
         }
     }
 

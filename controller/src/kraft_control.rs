@@ -11,6 +11,7 @@ pub mod leaderless;
 pub mod leadership;
 pub mod registration;
 mod sessions;
+mod suspicions;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 
 pub use self::sessions::KraftBrokerSessions;
+pub use self::suspicions::{SessionSettings, Suspicions};
 use crate::image::{METADATA_VERSION, MetadataImage, RegisteredBroker};
 use crate::record::MetadataRecord;
 

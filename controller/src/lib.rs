@@ -24,6 +24,7 @@ pub mod decision;
 pub mod delegation_tokens;
 pub mod elect_leaders;
 pub mod elr;
+pub mod fail_over;
 pub mod features;
 pub mod group_config;
 pub mod image;

@@ -56,6 +56,7 @@ pub fn register(registration: &StandaloneBrokerRegistration) -> MetadataRecord {
         in_controlled_shutdown: false,
         log_dirs: registration.log_dirs.clone(),
         chiplog_min_insync_replicas: 0,
+        chiplog_early_fencing: 0,
         chiplog_compares_logs: false,
         ..Default::default()
     })

@@ -7,6 +7,7 @@ mod controller_listener;
 mod cordons;
 mod credentials;
 mod eligible_replicas;
+mod fail_over;
 mod features;
 mod formatted_by_kafka_4_4;
 mod forwarding;

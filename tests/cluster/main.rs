@@ -3,6 +3,7 @@
 
 mod controller;
 mod coordinators;
+mod fail_over;
 mod first_client;
 mod hand_over;
 mod kraft;

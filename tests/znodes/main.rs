@@ -218,6 +218,7 @@ fn begin_reassignment(cluster: &Cluster, topic: &str) {
         registered_at: TimestampMs(0),
         logs: Default::default(),
         adoptable_logs: None,
+        has_fast_fail_over: false,
     };
     write_znode(cluster, &ZnodePath::Broker(absent), &registration);
     let reassignment = PartitionReassignment {

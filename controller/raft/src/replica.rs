@@ -4,7 +4,7 @@
 //! | State | Does | Leaves |
 //! |---|---|---|
 //! | unattached | asks the known controllers for the leader | a leader is known; a voter's election timer |
-//! | follower | fetches from the leader (`following`) | no fetch has succeeded for the fetch time-out |
+//! | follower | fetches from the leader (`following`) | no fetch has succeeded for the fetch time-out; the leader refuses connections |
 //! | prospective | asks for pre-votes in its present epoch (KIP-996) | a majority, or a voter without pre-vote; the timer |
 //! | candidate | asks for votes in the next epoch (`elections`) | a majority; the timer, which a loss shortens |
 //! | leader | appends and commits (`leading`, `serve_fetch`, `voter_changes`) | no majority fetches; it stops or was removed |
@@ -112,8 +112,8 @@ pub struct RaftReplica {
     /// How often it has stood since a leader was last known.
     candidacies: u32,
     epoch_entered_at: Instant,
-    /// Whether the node has started and its first, short election timer still counts.
-    is_starting: bool,
+    /// Whether a start or a refusal has shortened its timer. It then stands only if a pre-vote allows that.
+    stands_early: bool,
     is_stopping: bool,
     /// Whether there was one voter at the start. A quorum that has shrunk since may get late requests of its former leaders.
     was_alone_at_start: bool,
@@ -152,7 +152,7 @@ impl RaftReplica {
             next_request: 0,
             candidacies: 0,
             epoch_entered_at: now,
-            is_starting: true,
+            stands_early: true,
             is_stopping: false,
             was_alone_at_start: false,
             doubt: None,
@@ -241,11 +241,18 @@ impl RaftReplica {
     /// Reports that a [`RaftReplicaAction::Send`] has no response.
     pub fn on_request_failed(&mut self, id: u64, failure: RaftRequestFailure) {
         match self.lane_of(id) {
-            Some((RaftRequestLane::Fetch, _)) => self.on_fetch_failed(),
+            Some((RaftRequestLane::Fetch, _)) => {
+                self.on_fetch_failed();
+                if failure == RaftRequestFailure::Refused {
+                    self.on_leader_refuses();
+                }
+            }
             Some((RaftRequestLane::Voter(voter), _)) => self.on_voter_failure(voter, failure),
             Some((RaftRequestLane::UpdateVoter, _)) => self.on_own_entry_sent(match failure {
                 RaftRequestFailure::UnsupportedVersion => ErrorCode::UnsupportedVersion,
-                RaftRequestFailure::NoResponse => ErrorCode::RequestTimedOut,
+                RaftRequestFailure::NoResponse | RaftRequestFailure::Refused => {
+                    ErrorCode::RequestTimedOut
+                }
             }),
             None => {}
         }

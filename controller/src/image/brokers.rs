@@ -2,6 +2,7 @@
 
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
+use crate::fail_over::EarlyFencing;
 use crate::record::{BrokerEndpoint, BrokerFeature};
 
 /// An advertised listener of a node.
@@ -78,6 +79,8 @@ pub struct RegisteredBroker {
     pub min_insync_replicas: Option<usize>,
     /// Whether it reports the ends of all its logs without a leader, and the controller has recorded that it compares them.
     pub compares_logs: bool,
+    /// It is recorded, since a new controller never hears from a broker that has failed with the former one.
+    pub early_fencing: EarlyFencing,
 }
 
 impl RegisteredBroker {

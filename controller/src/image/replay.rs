@@ -12,6 +12,7 @@ use super::{
     AdvertisedEndpoint, ConfigResourceType, CopyOnWriteSortedMap, LeaderRecoveryState,
     MetadataImage, PartitionEpoch, PartitionImage, RegisteredBroker, SupportedFeature, TopicImage,
 };
+use crate::fail_over::EarlyFencing;
 use crate::record::{
     BrokerRegistrationChangeRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord,
     PartitionRecord, RegisterBrokerRecord, broker_ids,
@@ -167,6 +168,7 @@ impl MetadataImage {
             log_dirs: record.log_dirs.clone(),
             cordoned_log_dirs: record.cordoned_log_dirs.clone(),
             is_migrating_zk_broker: record.is_migrating_zk_broker,
+            early_fencing: EarlyFencing::from_code(record.chiplog_early_fencing),
             compares_logs: record.chiplog_compares_logs,
             min_insync_replicas: usize::try_from(record.chiplog_min_insync_replicas)
                 .ok()

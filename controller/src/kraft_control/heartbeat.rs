@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | fenced | wants to shut down | it may |
 //! | fenced | is ready, and has applied its registration | it is unfenced, and elected where a leader is missing |
-//! | unfenced | wants to be fenced, or its session ends | it leaves all ISRs, and is fenced |
+//! | unfenced | wants to be fenced, its session ends, or `suspicions` has evidence | it leaves all ISRs, and is fenced |
 //! | unfenced | wants to shut down, and leads | it leaves all ISRs, and is in controlled shutdown |
 //! | unfenced | wants to shut down, leads nothing, and all active brokers know that | it is fenced, and may shut down |
 
@@ -17,6 +17,7 @@ use super::leadership::{after_loss_of, elect_missing_leaders, leads_any};
 use super::{KraftBrokerSessions, KraftDecisionContext, leaderless, registered};
 use crate::cordons;
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
+use crate::fail_over::Evidence;
 use crate::image::RegisteredBroker;
 use crate::newer_logs::{self, NewerLog};
 use crate::record::{BrokerRegistrationChangeRecord, MetadataRecord};
@@ -131,16 +132,17 @@ fn newer_logs_of(request: &BrokerHeartbeatRequest) -> Vec<NewerLog> {
     once.into_iter().map(log).collect()
 }
 
-/// Fences the brokers whose sessions have ended, and returns them.
-pub fn fence_expired(
+/// Fences the brokers whose sessions have ended, or against which there is other evidence, and returns them.
+pub fn fence_failed(
     context: &KraftDecisionContext<'_>,
     sessions: &KraftBrokerSessions,
-) -> MetadataRecordsAndResponse<Vec<BrokerId>> {
-    let expired = sessions.expired(context.image, context.now);
-    MetadataRecordsAndResponse {
-        records: fence(context, &expired),
-        outcome: expired.iter().map(|it| it.id).collect(),
-    }
+) -> MetadataRecordsAndResponse<BTreeMap<BrokerId, Evidence>> {
+    let (image, now) = (context.image, context.now);
+    let mut outcome = BTreeMap::from_iter(sessions.suspicions.evidence(image, now));
+    outcome.extend(sessions.expiries(image, now));
+    let failed = image.brokers().filter(|it| outcome.contains_key(&it.id));
+    let records = fence(context, &Vec::from_iter(failed.map(|it| &**it)));
+    MetadataRecordsAndResponse { records, outcome }
 }
 
 /// The brokers' own records are the last: if only some batches are committed, the next controller fences them again.

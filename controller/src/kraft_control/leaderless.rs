@@ -20,6 +20,7 @@ use protocol::messages::broker_registration::BrokerRegistrationRequest;
 
 use super::leadership::PartitionOfTopic;
 use super::{KraftBrokerSessions, KraftDecisionContext};
+use crate::fail_over::EarlyFencing;
 use crate::image::{MetadataImage, PartitionImage, RegisteredBroker, broker_record};
 use crate::partition_change::candidates_in_image::reports_log_ends;
 use crate::partition_change::{TargetReplicasLeaderAndIsr, allows_unclean};
@@ -69,7 +70,7 @@ pub(super) fn after_start(
 }
 
 /// The registration with chiplog's fields, if a controller of Kafka or of an earlier release has dropped them. Nothing
-/// shows then whether the start was clean.
+/// shows then whether the start was clean. Only `early_fencing` changes while the broker runs.
 pub(super) fn amend_registration(
     context: &KraftDecisionContext<'_>,
     broker: &RegisteredBroker,
@@ -78,13 +79,19 @@ pub(super) fn amend_registration(
     let reported = usize::try_from(request.chiplog_min_insync_replicas).ok();
     let compares_logs = broker.compares_logs || request.chiplog_compares_logs;
     let lacks_any = broker.min_insync_replicas.is_none() || broker.compares_logs != compares_logs;
+    let early_fencing = EarlyFencing::from_code(request.chiplog_early_fencing);
+    let current = || RegisteredBroker {
+        early_fencing,
+        ..broker.clone()
+    };
     let Some(missing) = reported.filter(|it| *it > 0 && lacks_any) else {
-        return Vec::new();
+        let is_changed = early_fencing != broker.early_fencing;
+        return Vec::from_iter(is_changed.then(|| broker_record(&current())));
     };
     let amended = [broker_record(&RegisteredBroker {
         min_insync_replicas: Some(missing),
         compares_logs,
-        ..broker.clone()
+        ..current()
     })];
     // With the feature, Kafka's controller has checked the start for its own list.
     let is_eligible = |now: &PartitionImage| {

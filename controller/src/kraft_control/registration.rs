@@ -41,7 +41,7 @@ pub fn register_broker(
     let same = known.filter(|it| it.incarnation == request.incarnation_id);
     let former = known.filter(|_| same.is_none());
     if let Some(former) = former {
-        sessions.on_restart(former, &request.log_dirs, context.now);
+        sessions.on_restart(former, request, context.now);
     }
     let expired = sessions.expired(image, context.now);
     if former.is_some_and(|former| !former.fenced && !expired.iter().any(|it| it.id == id)) {
@@ -104,6 +104,7 @@ pub fn register_broker(
         log_dirs,
         chiplog_min_insync_replicas: request.chiplog_min_insync_replicas.max(0),
         chiplog_compares_logs: request.chiplog_compares_logs,
+        chiplog_early_fencing: request.chiplog_early_fencing,
         cordoned_log_dirs: same.and_then(|it| it.cordoned_log_dirs.clone()),
     }));
     Ok(MetadataRecordsAndResponse {

@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
+use protocol::messages::broker_registration::BrokerRegistrationRequest;
 
 use super::leadership::PartitionOfTopic;
+use super::{SessionSettings, Suspicions};
+use crate::fail_over::Evidence;
 use crate::image::{MetadataImage, RegisteredBroker};
 use crate::newer_logs::NewerLog;
 use crate::partition_rules::ReplicaLogEnd;
@@ -17,6 +20,8 @@ const START_SESSIONS_MAX: u32 = 2;
 /// What the active controller has heard from the registered brokers.
 #[derive(Clone, Debug)]
 pub struct KraftBrokerSessions {
+    /// What may end a session early.
+    pub suspicions: Suspicions,
     /// `broker.session.timeout.ms`.
     timeout: Duration,
     /// Every broker has a full session from then on.
@@ -45,9 +50,10 @@ pub(super) struct KraftBrokerSession {
 
 impl KraftBrokerSessions {
     /// The sessions of a controller that becomes active at `now`.
-    pub fn new(timeout: Duration, now: Instant) -> Self {
+    pub fn new(settings: SessionSettings, now: Instant) -> Self {
         Self {
-            timeout,
+            suspicions: Suspicions::new(settings),
+            timeout: settings.timeout,
             activated_at: now,
             heard: BTreeMap::new(),
             replaced: BTreeMap::new(),
@@ -58,6 +64,7 @@ impl KraftBrokerSessions {
 
     /// Extends a session. To be called when a heartbeat arrives, since its decision may have to wait (KAFKA-15019).
     pub fn on_contact(&mut self, broker: &RegisteredBroker, now: Instant) {
+        self.suspicions.on_contact(broker, now);
         let new = || KraftBrokerSession {
             epoch: broker.epoch,
             heard_at: now,
@@ -81,12 +88,20 @@ impl KraftBrokerSessions {
     pub(super) fn on_restart(
         &mut self,
         former: &RegisteredBroker,
-        directories: &[Uuid],
+        request: &BrokerRegistrationRequest<'_>,
         now: Instant,
     ) {
         self.starts.entry(former.id).or_insert(now);
-        if former.log_dirs.iter().any(|id| directories.contains(id)) {
+        if former
+            .log_dirs
+            .iter()
+            .any(|id| request.log_dirs.contains(id))
+        {
             self.replaced.insert(former.id, former.epoch);
+            let addresses = request.listeners.iter().map(|it| (&*it.host, it.port));
+            if addresses.eq(former.endpoints.iter().map(|it| (&*it.host, it.port))) {
+                self.suspicions.on_restart(former.id);
+            }
         }
     }
 
@@ -119,6 +134,18 @@ impl KraftBrokerSessions {
             .collect()
     }
 
+    /// The same with the reason for each.
+    pub fn expiries(&self, image: &MetadataImage, now: Instant) -> Vec<(BrokerId, Evidence)> {
+        let with_evidence = |broker: &RegisteredBroker| match self.is_replaced(broker) {
+            true => (broker.id, Evidence::Restarted),
+            false => (broker.id, Evidence::SessionExpired),
+        };
+        self.expired(image, now)
+            .into_iter()
+            .map(with_evidence)
+            .collect()
+    }
+
     /// What the sessions add to the report of a replica. An end counts if the registered process has reported it in the
     /// partition's leader epoch.
     pub(crate) fn report(
@@ -144,10 +171,15 @@ impl KraftBrokerSessions {
         }
     }
 
+    /// Whether its session has ended by the rule of [`Self::on_restart`].
+    fn is_replaced(&self, broker: &RegisteredBroker) -> bool {
+        self.of(broker).is_none() && self.replaced.get(&broker.id) == Some(&broker.epoch)
+    }
+
     fn end_of(&self, broker: &RegisteredBroker) -> Instant {
         match self.of(broker) {
             Some(session) => session.heard_at + self.timeout,
-            None if self.replaced.get(&broker.id) == Some(&broker.epoch) => self.activated_at,
+            None if self.is_replaced(broker) => self.activated_at,
             None => self.activated_at + self.timeout,
         }
     }

@@ -7,6 +7,7 @@ mod leaderless;
 mod partitions;
 mod random_events;
 mod random_losses;
+mod suspicions;
 
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use protocol::messages::broker_registration::{BrokerRegistrationRequest, Feature
 
 use super::*;
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
+use crate::fail_over::EarlyFencing;
 use crate::features::SUPPORTED;
 use crate::image::{ConfigResourceType, LeaderRecoveryState, PartitionImage};
 use crate::partition_change::TopicIdPartition;
@@ -28,6 +30,11 @@ use crate::topics::create::{NewTopic, create};
 use crate::zk_control::{LeaderIsrProposal, TopicNameOrId};
 
 const SESSION: Duration = Duration::from_secs(9);
+const SETTINGS: SessionSettings = SessionSettings {
+    controller: BrokerId(0),
+    timeout: SESSION,
+    early_fencing: EarlyFencing::IfEndedOrSilent,
+};
 
 struct TestController {
     image: MetadataImage,
@@ -47,7 +54,7 @@ impl TestController {
         let mut this = Self {
             image: MetadataImage::new("c"),
             replayed: MetadataImage::new("c"),
-            sessions: KraftBrokerSessions::new(SESSION, now),
+            sessions: KraftBrokerSessions::new(SETTINGS, now),
             next_offset: Offset(0),
             now,
             fails_after: None,
@@ -107,7 +114,7 @@ impl TestController {
     }
 
     fn fail_over(&mut self) {
-        self.sessions = KraftBrokerSessions::new(SESSION, self.now);
+        self.sessions = KraftBrokerSessions::new(SETTINGS, self.now);
         self.commit(&leadership::elect_missing_leaders(&self.context()));
     }
 
@@ -143,8 +150,12 @@ impl TestController {
     /// Lets time pass, and returns the brokers that are fenced then.
     fn pass(&mut self, time: Duration) -> Vec<i32> {
         self.now += time;
-        let decision = heartbeat::fence_expired(&self.context(), &self.sessions);
-        raw_ids(&self.finish(Ok(decision)).unwrap())
+        let decision = heartbeat::fence_failed(&self.context(), &self.sessions);
+        self.finish(Ok(decision))
+            .unwrap()
+            .keys()
+            .map(|id| id.0)
+            .collect()
     }
 
     fn alter(

@@ -13,6 +13,7 @@ use protocol::messages::update_metadata::{
 use super::assigned_partitions::ReceivedLeaderAndIsrTopic;
 use super::epoch_fence::ControlRequestEpochs;
 use super::substitute_topic_id::{substitute_id, wire_topic_id};
+use crate::fail_over::EarlyFencing;
 use crate::image::{
     AdvertisedEndpoint, DIRECTORY_LOST, DIRECTORY_MIGRATING, LeaderRecoveryState, MetadataImage,
     PartitionEpoch, PartitionImage, RegisteredBroker, TopicImage, broker_record, partition_record,
@@ -126,6 +127,7 @@ fn broker_records(
                 is_migrating_zk_broker: false,
                 min_insync_replicas: None,
                 compares_logs: false,
+                early_fencing: EarlyFencing::Never,
                 cordoned_log_dirs: None,
             }));
         }

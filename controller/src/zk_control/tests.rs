@@ -216,6 +216,7 @@ pub(super) fn broker(id: BrokerId, epoch: BrokerEpoch) -> LiveBroker {
         registered_at: TimestampMs(0),
         logs: BrokerLogDataLossStatuses::default(),
         adoptable_logs: None,
+        has_fast_fail_over: false,
     };
     LiveBroker {
         id,

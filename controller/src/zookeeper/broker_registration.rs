@@ -34,6 +34,8 @@ pub struct ZkBrokerRegistration {
     pub logs: BrokerLogDataLossStatuses,
     /// The logs that new partitions would continue, if there are any. Kafka neither writes nor reads the key.
     pub adoptable_logs: Option<PartitionLogsUnknownToZk>,
+    /// Whether other brokers may remove it when its process has ended. Kafka neither writes nor reads the key.
+    pub has_fast_fail_over: bool,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -57,6 +59,8 @@ struct BrokerRegistrationJson {
     chiplog_logs: Option<BrokerLogDataLossStatuses>,
     #[serde(skip_serializing_if = "Option::is_none")]
     chiplog_adoptable: Option<PartitionLogsUnknownToZk>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    chiplog_fast_failover: bool,
 }
 
 impl ZnodeContent for ZkBrokerRegistration {
@@ -89,6 +93,7 @@ impl ZnodeContent for ZkBrokerRegistration {
             registered_at: timestamp(json.timestamp.as_deref()),
             logs,
             adoptable_logs: json.chiplog_adoptable,
+            has_fast_fail_over: json.chiplog_fast_failover,
         })
     }
 
@@ -123,6 +128,7 @@ impl ZnodeContent for ZkBrokerRegistration {
             chiplog_unclean_start: !self.logs.are_intact(),
             chiplog_logs: has_details.then(|| self.logs.clone()),
             chiplog_adoptable: self.adoptable_logs.clone(),
+            chiplog_fast_failover: self.has_fast_fail_over,
         })
     }
 }

@@ -70,6 +70,7 @@ fn registrations_have_kafkas_text() {
         jmx_port: 9999,
         logs: BrokerLogDataLossStatuses::default(),
         adoptable_logs: None,
+        has_fast_fail_over: false,
         registered_at: TimestampMs(1_797_617_177_107),
     };
     same(

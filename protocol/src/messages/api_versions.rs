@@ -101,6 +101,8 @@ pub struct ApiVersionsResponse<'a> {
     pub finalized_features: Vec<FinalizedFeatureKey<'a>>,
     /// Versions 3 to 4 as tag 3; default false.
     pub zk_migration_ready: bool,
+    /// Versions 3 to 4 as tag 10000.
+    pub chiplog_fast_failover: bool,
 }
 
 impl Default for ApiVersionsResponse<'_> {
@@ -113,6 +115,7 @@ impl Default for ApiVersionsResponse<'_> {
             finalized_features_epoch: -1,
             finalized_features: Vec::new(),
             zk_migration_ready: false,
+            chiplog_fast_failover: false,
         }
     }
 }
@@ -168,6 +171,7 @@ impl<'a> ApiVersionsResponse<'a> {
                 FinalizedFeatureKey::into_owned,
             ),
             zk_migration_ready: self.zk_migration_ready,
+            chiplog_fast_failover: self.chiplog_fast_failover,
         }
     }
 
@@ -179,6 +183,7 @@ impl<'a> ApiVersionsResponse<'a> {
         let mut finalized_features_epoch = -1;
         let mut finalized_features = Vec::new();
         let mut zk_migration_ready = false;
+        let mut chiplog_fast_failover = false;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
@@ -186,6 +191,7 @@ impl<'a> ApiVersionsResponse<'a> {
                 1 => finalized_features_epoch = d.i64(),
                 2 => finalized_features = d.array(6, version, FinalizedFeatureKey::read),
                 3 => zk_migration_ready = d.bool(),
+                10000 => chiplog_fast_failover = d.bool(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -197,6 +203,7 @@ impl<'a> ApiVersionsResponse<'a> {
             finalized_features_epoch,
             finalized_features,
             zk_migration_ready,
+            chiplog_fast_failover,
         }
     }
 
@@ -206,6 +213,9 @@ impl<'a> ApiVersionsResponse<'a> {
         e.array(&self.api_keys, version, ApiVersion::write);
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
+        }
+        if version < 3 && self.chiplog_fast_failover {
+            e.not_in_version("chiplog_fast_failover", version);
         }
         if e.is_flexible() {
             let mut tags = e.begin_tags();
@@ -235,6 +245,11 @@ impl<'a> ApiVersionsResponse<'a> {
             if self.zk_migration_ready {
                 let tag = e.begin_tag(&mut tags, 3);
                 e.bool(self.zk_migration_ready);
+                e.end_tag(tag);
+            }
+            if self.chiplog_fast_failover {
+                let tag = e.begin_tag(&mut tags, 10000);
+                e.bool(self.chiplog_fast_failover);
                 e.end_tag(tag);
             }
             e.end_tags(tags);
@@ -252,6 +267,9 @@ impl<'a> ApiVersionsResponse<'a> {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
+        if version < 3 && self.chiplog_fast_failover {
+            e.not_in_version("chiplog_fast_failover", version);
+        }
         if e.is_flexible() {
             let mut tags = e.begin_tags();
             if !self.supported_features.is_empty() {
@@ -280,6 +298,11 @@ impl<'a> ApiVersionsResponse<'a> {
             if self.zk_migration_ready {
                 let tag = e.begin_tag(&mut tags, 3);
                 e.bool(self.zk_migration_ready);
+                e.end_tag(tag);
+            }
+            if self.chiplog_fast_failover {
+                let tag = e.begin_tag(&mut tags, 10000);
+                e.bool(self.chiplog_fast_failover);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

@@ -33,6 +33,12 @@ pub struct BrokerHeartbeatRequest {
     pub chiplog_log_ends: Vec<ChiplogLogEnd>,
     /// Versions 0 to 2 as tag 10002.
     pub chiplog_compares_logs: bool,
+    /// Versions 0 to 2 as tag 10003.
+    pub chiplog_early_fencing: i8,
+    /// Versions 0 to 2 as tag 10004.
+    pub chiplog_is_brief: bool,
+    /// Versions 0 to 2 as tag 10005.
+    pub chiplog_probes: Vec<ChiplogProbe>,
 }
 
 impl Default for BrokerHeartbeatRequest {
@@ -48,6 +54,9 @@ impl Default for BrokerHeartbeatRequest {
             chiplog_min_insync_replicas: 0,
             chiplog_log_ends: Vec::new(),
             chiplog_compares_logs: false,
+            chiplog_early_fencing: 0,
+            chiplog_is_brief: false,
+            chiplog_probes: Vec::new(),
         }
     }
 }
@@ -91,6 +100,9 @@ impl BrokerHeartbeatRequest {
         let mut chiplog_min_insync_replicas = 0;
         let mut chiplog_log_ends = Vec::new();
         let mut chiplog_compares_logs = false;
+        let mut chiplog_early_fencing = 0;
+        let mut chiplog_is_brief = false;
+        let mut chiplog_probes = Vec::new();
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
@@ -101,6 +113,9 @@ impl BrokerHeartbeatRequest {
                 10000 => chiplog_min_insync_replicas = d.i32(),
                 10001 => chiplog_log_ends = d.array(37, version, ChiplogLogEnd::read),
                 10002 => chiplog_compares_logs = d.bool(),
+                10003 => chiplog_early_fencing = d.i8(),
+                10004 => chiplog_is_brief = d.bool(),
+                10005 => chiplog_probes = d.array(18, version, ChiplogProbe::read),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -115,6 +130,9 @@ impl BrokerHeartbeatRequest {
             chiplog_min_insync_replicas,
             chiplog_log_ends,
             chiplog_compares_logs,
+            chiplog_early_fencing,
+            chiplog_is_brief,
+            chiplog_probes,
         }
     }
 
@@ -159,6 +177,21 @@ impl BrokerHeartbeatRequest {
             if self.chiplog_compares_logs {
                 let tag = e.begin_tag(&mut tags, 10002);
                 e.bool(self.chiplog_compares_logs);
+                e.end_tag(tag);
+            }
+            if self.chiplog_early_fencing != 0 {
+                let tag = e.begin_tag(&mut tags, 10003);
+                e.i8(self.chiplog_early_fencing);
+                e.end_tag(tag);
+            }
+            if self.chiplog_is_brief {
+                let tag = e.begin_tag(&mut tags, 10004);
+                e.bool(self.chiplog_is_brief);
+                e.end_tag(tag);
+            }
+            if !self.chiplog_probes.is_empty() {
+                let tag = e.begin_tag(&mut tags, 10005);
+                e.array(&self.chiplog_probes, version, ChiplogProbe::write);
                 e.end_tag(tag);
             }
             e.end_tags(tags);
@@ -208,6 +241,43 @@ impl ChiplogLogEnd {
     }
 }
 
+/// Part of `BrokerHeartbeatRequest`, versions 0 and up.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct ChiplogProbe {
+    /// Versions 0 to 2.
+    pub broker_id: i32,
+    /// Versions 0 to 2.
+    pub broker_epoch: i64,
+    /// Versions 0 to 2.
+    pub outcome: i8,
+    /// Versions 0 to 2.
+    pub failing_ms: i32,
+}
+
+impl ChiplogProbe {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
+        let broker_id = d.i32();
+        let broker_epoch = d.i64();
+        let outcome = d.i8();
+        let failing_ms = d.i32();
+        d.skip_tags();
+        Self {
+            broker_id,
+            broker_epoch,
+            outcome,
+            failing_ms,
+        }
+    }
+
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
+        e.i32(self.broker_id);
+        e.i64(self.broker_epoch);
+        e.i8(self.outcome);
+        e.i32(self.failing_ms);
+        e.no_tags();
+    }
+}
+
 /// The response of API 63, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct BrokerHeartbeatResponse {
@@ -221,6 +291,8 @@ pub struct BrokerHeartbeatResponse {
     pub is_fenced: bool,
     /// Versions 0 to 2.
     pub should_shut_down: bool,
+    /// Versions 0 to 2 as tag 10000.
+    pub chiplog_suspects: Vec<i32>,
 }
 
 impl Default for BrokerHeartbeatResponse {
@@ -231,6 +303,7 @@ impl Default for BrokerHeartbeatResponse {
             is_caught_up: false,
             is_fenced: true,
             should_shut_down: false,
+            chiplog_suspects: Vec::new(),
         }
     }
 }
@@ -263,29 +336,45 @@ impl BrokerHeartbeatResponse {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let is_caught_up = d.bool();
         let is_fenced = d.bool();
         let should_shut_down = d.bool();
-        d.skip_tags();
+        let mut chiplog_suspects = Vec::new();
+        let mut tags = d.tags();
+        while let Some(tag) = d.next_tag(&mut tags) {
+            match tag {
+                10000 => chiplog_suspects = d.array(4, version, element::read_i32),
+                _ => d.skip_tag(&tags),
+            }
+        }
         Self {
             throttle_time_ms,
             error_code,
             is_caught_up,
             is_fenced,
             should_shut_down,
+            chiplog_suspects,
         }
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.bool(self.is_caught_up);
         e.bool(self.is_fenced);
         e.bool(self.should_shut_down);
-        e.no_tags();
+        if e.is_flexible() {
+            let mut tags = e.begin_tags();
+            if !self.chiplog_suspects.is_empty() {
+                let tag = e.begin_tag(&mut tags, 10000);
+                e.array(&self.chiplog_suspects, version, element::write_i32);
+                e.end_tag(tag);
+            }
+            e.end_tags(tags);
+        }
     }
 }

@@ -37,6 +37,8 @@ pub struct BrokerRegistrationRequest<'a> {
     pub chiplog_min_insync_replicas: i32,
     /// Versions 0 to 4 as tag 10002.
     pub chiplog_compares_logs: bool,
+    /// Versions 0 to 4 as tag 10003.
+    pub chiplog_early_fencing: i8,
 }
 
 impl Default for BrokerRegistrationRequest<'_> {
@@ -53,6 +55,7 @@ impl Default for BrokerRegistrationRequest<'_> {
             previous_broker_epoch: -1,
             chiplog_min_insync_replicas: 0,
             chiplog_compares_logs: false,
+            chiplog_early_fencing: 0,
         }
     }
 }
@@ -99,6 +102,7 @@ impl<'a> BrokerRegistrationRequest<'a> {
             previous_broker_epoch: self.previous_broker_epoch,
             chiplog_min_insync_replicas: self.chiplog_min_insync_replicas,
             chiplog_compares_logs: self.chiplog_compares_logs,
+            chiplog_early_fencing: self.chiplog_early_fencing,
         }
     }
 
@@ -118,11 +122,13 @@ impl<'a> BrokerRegistrationRequest<'a> {
         let previous_broker_epoch = if version >= 3 { d.i64() } else { -1 };
         let mut chiplog_min_insync_replicas = 0;
         let mut chiplog_compares_logs = false;
+        let mut chiplog_early_fencing = 0;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
                 10000 => chiplog_min_insync_replicas = d.i32(),
                 10002 => chiplog_compares_logs = d.bool(),
+                10003 => chiplog_early_fencing = d.i8(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -138,6 +144,7 @@ impl<'a> BrokerRegistrationRequest<'a> {
             previous_broker_epoch,
             chiplog_min_insync_replicas,
             chiplog_compares_logs,
+            chiplog_early_fencing,
         }
     }
 
@@ -169,6 +176,11 @@ impl<'a> BrokerRegistrationRequest<'a> {
             if self.chiplog_compares_logs {
                 let tag = e.begin_tag(&mut tags, 10002);
                 e.bool(self.chiplog_compares_logs);
+                e.end_tag(tag);
+            }
+            if self.chiplog_early_fencing != 0 {
+                let tag = e.begin_tag(&mut tags, 10003);
+                e.i8(self.chiplog_early_fencing);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

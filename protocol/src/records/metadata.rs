@@ -40,6 +40,8 @@ pub struct RegisterBrokerRecord<'a> {
     pub chiplog_min_insync_replicas: i32,
     /// Versions 0 to 4 as tag 10002.
     pub chiplog_compares_logs: bool,
+    /// Versions 0 to 4 as tag 10003.
+    pub chiplog_early_fencing: i8,
 }
 
 impl Default for RegisterBrokerRecord<'_> {
@@ -58,6 +60,7 @@ impl Default for RegisterBrokerRecord<'_> {
             cordoned_log_dirs: None,
             chiplog_min_insync_replicas: 0,
             chiplog_compares_logs: false,
+            chiplog_early_fencing: 0,
         }
     }
 }
@@ -106,6 +109,7 @@ impl<'a> RegisterBrokerRecord<'a> {
             cordoned_log_dirs: self.cordoned_log_dirs,
             chiplog_min_insync_replicas: self.chiplog_min_insync_replicas,
             chiplog_compares_logs: self.chiplog_compares_logs,
+            chiplog_early_fencing: self.chiplog_early_fencing,
         }
     }
 
@@ -123,6 +127,7 @@ impl<'a> RegisterBrokerRecord<'a> {
         let mut cordoned_log_dirs = None;
         let mut chiplog_min_insync_replicas = 0;
         let mut chiplog_compares_logs = false;
+        let mut chiplog_early_fencing = 0;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
@@ -132,6 +137,7 @@ impl<'a> RegisterBrokerRecord<'a> {
                 }
                 10000 => chiplog_min_insync_replicas = d.i32(),
                 10002 => chiplog_compares_logs = d.bool(),
+                10003 => chiplog_early_fencing = d.i8(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -149,6 +155,7 @@ impl<'a> RegisterBrokerRecord<'a> {
             cordoned_log_dirs,
             chiplog_min_insync_replicas,
             chiplog_compares_logs,
+            chiplog_early_fencing,
         }
     }
 
@@ -200,6 +207,11 @@ impl<'a> RegisterBrokerRecord<'a> {
             if self.chiplog_compares_logs {
                 let tag = e.begin_tag(&mut tags, 10002);
                 e.bool(self.chiplog_compares_logs);
+                e.end_tag(tag);
+            }
+            if self.chiplog_early_fencing != 0 {
+                let tag = e.begin_tag(&mut tags, 10003);
+                e.i8(self.chiplog_early_fencing);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

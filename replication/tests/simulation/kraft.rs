@@ -9,6 +9,7 @@
 mod active_controller;
 mod backups;
 mod cluster;
+mod fail_over;
 mod lifecycle;
 mod metadata;
 mod network;

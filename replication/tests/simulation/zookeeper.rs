@@ -88,6 +88,7 @@ impl ZooKeeper {
                 BrokerStartKind::Incomplete => ReplicaLogDataLossStatus::Incomplete,
             }),
             adoptable_logs: None,
+            has_fast_fail_over: false,
         });
         self.brokers.push(LiveBroker {
             id,

@@ -3,3 +3,4 @@
 pub mod backoff;
 pub mod connection;
 pub mod endpoint;
+pub mod probe;

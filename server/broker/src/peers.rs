@@ -8,10 +8,12 @@ use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
+use std::time::Duration;
 
 use protocol::api::ApiKey;
 use protocol::ids::BrokerId;
 use protocol::wire::{EncodeError, WireEncoder};
+use ring::event::{First, first_of};
 
 use crate::outbound::connection::{
     BrokerConnectionError, BrokerConnectionWithApiVersions, ResponseFrame,
@@ -26,6 +28,8 @@ pub enum PeerError {
     /// The broker has left the cluster, or has no listener for brokers.
     #[error("its address is unknown")]
     Unknown,
+    #[error("it has left the cluster meanwhile")]
+    Left,
     #[error(transparent)]
     Connection(#[from] BrokerConnectionError),
     /// It is of a release without this version.
@@ -82,6 +86,23 @@ impl Peers {
         (api, versions): (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Result<ResponseFrame, PeerError> {
+        let sent = self.exchange(shard, broker, (api, versions), encode);
+        match first_of(sent, left(shard, broker)).await {
+            First::A(response) => response,
+            First::B(()) => {
+                self.connected.borrow_mut().remove(&(broker, api));
+                Err(PeerError::Left)
+            }
+        }
+    }
+
+    async fn exchange(
+        &self,
+        shard: &Shard,
+        broker: BrokerId,
+        (api, versions): (ApiKey, RangeInclusive<i16>),
+        encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
+    ) -> Result<ResponseFrame, PeerError> {
         let known = self.connected.borrow().get(&(broker, api)).cloned();
         let peer = match known.filter(|peer| !peer.connection.is_closed()) {
             Some(peer) => peer,
@@ -101,5 +122,15 @@ impl Peers {
         let version = newest.ok_or(unsupported)?;
         let pending = peer.connection.send_request(api, version, encode)?;
         Ok(pending.response(shard.config.request_timeout).await?)
+    }
+}
+
+/// Ends if the broker is fenced or unregistered from now on. A frozen one would keep its requests until their timeout.
+async fn left(shard: &Shard, broker: BrokerId) {
+    const INTERVAL: Duration = Duration::from_millis(100);
+    let is_member = || shard.image().broker(broker).is_some_and(|it| !it.fenced);
+    let was_member = is_member();
+    while !was_member || is_member() {
+        ring::timer::sleep(INTERVAL).await;
     }
 }

@@ -3,7 +3,7 @@
 //! Controllers send brokers nothing. On the thread `kraft`, the `observer` copies their metadata log and builds
 //! images of its committed records, and `lifecycle` registers the broker and sends its heartbeats. On the metadata
 //! shard, `publish_images` gives the images to the shards, which take their roles from them, and
-//! `watch_registrations` and `report_log_ends` find what to report to the controller. Both sides share `node/state/kraft_status`.
+//! `watch_registrations`, `report_log_ends` and `probe_suspects` find what to report to the controller. Both sides share `node/state/kraft_status`.
 //!
 //! With the controller role, the `voter` takes the observer's place, on the thread `controller`. The active controller's
 //! decisions are written through `quorum_store`, and `controller_timers` makes those that no request asks for.
@@ -17,6 +17,7 @@ pub mod lifecycle;
 mod lifecycle_connection;
 pub mod observer;
 pub mod preview;
+pub mod probe_suspects;
 pub mod publish_images;
 pub mod quorum_store;
 pub mod registration;

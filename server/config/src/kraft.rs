@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use controller::fail_over::EarlyFencing;
 use protocol::ids::BrokerId;
 
 use super::kraft_controller::{self, KraftControllerSettings, ONLY_OF_CONTROLLERS};
@@ -62,6 +63,8 @@ pub struct KraftBrokerSettings {
     pub heartbeat_interval: Duration,
     /// `broker.session.timeout.ms`. The controller fences by its own value.
     pub session_timeout: Duration,
+    /// From `chiplog.fast.failover`. Silence shortens no session whose timeout the operator has set.
+    pub early_fencing: EarlyFencing,
     /// `initial.broker.registration.timeout.ms`.
     pub registration_timeout: Duration,
     /// `log.dir.failure.timeout.ms`.
@@ -112,6 +115,7 @@ impl KraftBrokerSettings {
             retry_backoff: values.millis("controller.quorum.retry.backoff.ms"),
             heartbeat_interval: positive("broker.heartbeat.interval.ms")?,
             session_timeout: positive("broker.session.timeout.ms")?,
+            early_fencing: early_fencing(values),
             registration_timeout: positive("initial.broker.registration.timeout.ms")?,
             failed_directory_timeout: values.millis("log.dir.failure.timeout.ms"),
         })
@@ -245,6 +249,16 @@ pub(super) fn controller_listener(
         listener_named(values, other.to_uppercase())?;
     }
     listener_named(values, name)
+}
+
+fn early_fencing(values: &ValidatedConfigValues) -> EarlyFencing {
+    if !values.flag("chiplog.fast.failover") || !is_in_kraft_mode(values.given()) {
+        EarlyFencing::Never
+    } else if values.is_given("broker.session.timeout.ms") {
+        EarlyFencing::IfEnded
+    } else {
+        EarlyFencing::IfEndedOrSilent
+    }
 }
 
 fn listener_named(

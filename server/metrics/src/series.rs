@@ -157,6 +157,8 @@ journal::append_to! {
         "Topics that are being deleted; 0 except on the controller.";
     ActiveBrokerCount = mbean_gauge(CONTROLLER, "ActiveBrokerCount"), [],
         "Live brokers of the cluster; 0 except on the controller.";
+    BrokerFencings = counter("chiplog_broker_fencings_total"), [evidence],
+        "Failed brokers that this node has fenced, or whose registration it has removed from ZooKeeper.";
     UncleanLeaderElections = mbean_meter(CONTROLLER_STATS, "UncleanLeaderElectionsPerSec"), [],
         "Leaders that this controller chose from outside the ISR.";
     LeaderElectionTime = mbean_histogram(CONTROLLER_STATS, "LeaderElectionRateAndTimeMs"), [],

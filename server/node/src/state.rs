@@ -3,6 +3,7 @@
 
 pub mod connection_limits;
 pub mod event_counters;
+pub mod fail_over;
 pub mod integer_hash_map;
 mod internal_topics;
 pub mod kraft_controller_status;

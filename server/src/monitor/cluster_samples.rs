@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use controller::MetadataImage;
+use controller::fail_over::Evidence;
 use controller::zk_control::ControllerPartitionCounts;
 use metrics::RecentAndTotalDurations;
 use metrics::{MetricSamplesOfScrape, MetricSeries};
 use node::SharedNodeState;
+use node::state::fail_over::fencings;
 use node::state::kraft_status::KraftBrokerStatus;
 use node::state::metadata_mode::MetadataMode;
 use protocol::ids::BrokerId;
@@ -77,6 +79,14 @@ pub(super) fn add_controller(
     node: &SharedNodeState,
     health: &ClusterHealthCounts,
 ) {
+    for evidence in Evidence::ALL {
+        let count = fencings(evidence).load(std::sync::atomic::Ordering::Relaxed);
+        samples.add(
+            MetricSeries::BrokerFencings,
+            &[evidence.name().into()],
+            count,
+        );
+    }
     let (counts, unclean_elections, broker_changes) = match &node.metadata_mode {
         MetadataMode::Kraft(status) => return add_kraft_controller(samples, status, health),
         MetadataMode::KraftController(status) => {

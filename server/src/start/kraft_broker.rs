@@ -23,8 +23,8 @@ use cluster::inter_broker::dedicated_thread::DedicatedNonShardThread;
 use cluster::kraft::observer::{KraftMetadataObserver, SharedKraftMetadataLogCopy};
 use cluster::kraft::registration::KraftBrokerRegistration;
 use cluster::kraft::{
-    isolation, lifecycle, publish_images, reload_controller_stores, report_log_ends,
-    watch_registrations,
+    isolation, lifecycle, probe_suspects, publish_images, reload_controller_stores,
+    report_log_ends, watch_registrations,
 };
 use cluster::metadata::assign_directories::record_deleted_logs;
 use cluster::metadata::bootstrap_credentials::BootstrapScramCredentials;
@@ -390,6 +390,7 @@ pub async fn follow_and_unfence(shard: &Rc<Shard>, kraft: &KraftThreadHandles) {
         shard.clone(),
         status.clone(),
     ));
+    ring::spawn(probe_suspects::probe_forever(shard.clone(), status.clone()));
     ring::spawn(reload_controller_stores::reload_forever(
         shard.clone(),
         status.clone(),

@@ -24,6 +24,7 @@ use config::{KraftBrokerSettings, ServerConfig};
 use controller::MetadataRecord;
 use controller::elr::{MIN_INSYNC_REPLICAS, with_first_minimum};
 use controller::image::AdvertisedEndpoint;
+use controller::kraft_control::SessionSettings;
 use engine::log::Log;
 use node::SharedNodeState;
 use node::directories::{KraftLogDirOpener, LogDirectories};
@@ -146,7 +147,11 @@ pub(super) fn start(
     let unclean = config.values.flag("unclean.leader.election.enable");
     let controller = Arc::new(KraftControllerStatus::new(
         status.clone(),
-        settings.0.session_timeout,
+        SessionSettings {
+            controller: config.node_id,
+            timeout: settings.0.session_timeout,
+            early_fencing: settings.0.early_fencing,
+        },
         unclean,
     ));
     let voter = KraftVoter::open(log, identity, controller.clone(), &config, settings);

@@ -87,6 +87,8 @@ pub fn prepare(
         registered_at: clock::now_ms(),
         logs: BrokerLogDataLossStatuses::default(),
         adoptable_logs: None,
+        has_fast_fail_over: config.values.flag("chiplog.fast.failover")
+            && settings.migration.is_none(),
     };
     let older_copies = directories.older_copies(&cluster_id, id, session.stored_count(id)?);
     let with_other_id = with_other_id(&live.newest(), directories.topic_ids(&older_copies));

@@ -4,7 +4,7 @@
 //! `acl_store` reads, follows and writes ACLs. `notifications` finds out what other brokers have changed.
 //! `detect_wrong_zookeeper` detects a wrong or outdated ZooKeeper, which `offline_recovery` can rebuild.
 //! `control_requests` serves the controller's requests; `controller` sends them if this broker is elected.
-//! `migration` takes part in a migration to KRaft.
+//! `ended_brokers` does not wait for the sessions of killed brokers. `migration` takes part in a migration to KRaft.
 //!
 //! Invariant: roles of partitions come from the controller's LeaderAndIsr requests. The metadata in
 //! [`live_image`] is for clients and for settings.
@@ -24,6 +24,7 @@ mod delegation_tokens;
 mod detect_wrong_zookeeper;
 mod directory_change_count;
 pub mod encode_passwords;
+mod ended_brokers;
 mod internal_partition_count;
 pub mod isr_notification;
 pub mod join_cluster;

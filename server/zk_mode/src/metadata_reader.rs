@@ -387,6 +387,7 @@ mod tests {
                 registered_at: TimestampMs(0),
                 logs: Default::default(),
                 adoptable_logs: None,
+                has_fast_fail_over: false,
             };
             create(
                 &zookeeper,

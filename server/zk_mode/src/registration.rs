@@ -284,6 +284,7 @@ mod tests {
             registered_at: TimestampMs(0),
             logs: Default::default(),
             adoptable_logs: None,
+            has_fast_fail_over: false,
         }
     }
 

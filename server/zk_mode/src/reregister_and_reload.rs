@@ -4,6 +4,7 @@
 //!
 //! Runs on the metadata shard. While ZooKeeper is unavailable it waits, and clients are served as before.
 
+use std::cell::Cell;
 use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -34,7 +35,9 @@ use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::notifications::{delete_old, read_since};
 use super::registration::{BrokerRegistrationError, register, replace};
-use super::{PAUSE_AFTER_ERROR, ZkModeBrokerComponents, offline_replicas, peer_registrations};
+use super::{
+    PAUSE_AFTER_ERROR, ZkModeBrokerComponents, ended_brokers, offline_replicas, peer_registrations,
+};
 
 /// The controller sends new topics and deletions only to the brokers that it knows. One that has just
 /// registered looks once more after this time for topics that were deleted.
@@ -44,6 +47,7 @@ const KNOWN_WITHIN: Duration = Duration::from_secs(30);
 pub struct ZkReregisterAndReloadTask {
     session: Arc<ZkSession>,
     registration: ZkBrokerRegistration,
+    was_removed: Cell<bool>,
     live: Arc<LiveMetadataImage>,
     settings: ZooKeeperSettings,
     broker: Rc<ZkModeBrokerComponents>,
@@ -61,6 +65,7 @@ pub async fn watch_cluster(shard: Rc<Shard>, joined: OwnZkSessionAndRegistration
     let watcher = Rc::new(ZkReregisterAndReloadTask {
         session: joined.session,
         registration: joined.registration,
+        was_removed: Cell::new(false),
         live: joined.live,
         broker: broker.clone(),
         settings: joined.settings,
@@ -69,6 +74,13 @@ pub async fn watch_cluster(shard: Rc<Shard>, joined: OwnZkSessionAndRegistration
     ring::spawn(count_forever(shard.clone(), broker.clone(), live));
     ring::spawn(watcher.clone().replace_revoked(shard.clone()));
     ring::spawn(watch_cluster_id(watcher.session.clone()));
+    if watcher.registration.has_fast_fail_over {
+        ring::spawn(ended_brokers::watch_forever(
+            shard.clone(),
+            watcher.session.clone(),
+        ));
+        ring::spawn(watcher.clone().replace_removed(shard.clone()));
+    }
     let of_ids = watcher.clone();
     ring::spawn(async move { follow_producer_ids(of_ids.reader()).await });
     let (of_tokens, on) = (watcher.clone(), shard.clone());
@@ -113,13 +125,32 @@ impl ZkReregisterAndReloadTask {
                 ReplicaLogDataLossStatus::Incomplete,
             ));
         }
-        let registration = renewed(member, self.registration.clone());
+        let mut registration = renewed(member, self.registration.clone());
+        registration.has_fast_fail_over &= !self.was_removed.get();
         let id = shard.node.broker_id;
         let timeout = registration_timeout(&self.settings);
         let epoch = register(&*self.session, id, &registration, Some(former), timeout).await?;
         member.registered(epoch);
         tracing::info!(epoch = epoch.0, "registered in ZooKeeper again");
         Ok(())
+    }
+
+    /// Registers again if another broker has taken this one for ended. That happens once: the new registration forbids it.
+    async fn replace_removed(self: Rc<Self>, shard: Rc<Shard>) {
+        ended_brokers::respond_until_removed(&*self.session, shard.node.broker_id).await;
+        self.was_removed.set(true);
+        let is_leaving = || shard.is_stopping() || shard.node.is_leaving();
+        if !is_leaving() {
+            tracing::warn!(
+                "the registration of this broker was removed while it ran; until its next start only its session counts"
+            );
+        }
+        while !is_leaving()
+            && let Err(error) = self.register_again(&shard, self.session.session()).await
+        {
+            tracing::error!(%error, "could not register this broker again; retrying");
+            ring::timer::sleep(PAUSE_AFTER_ERROR).await;
+        }
     }
 
     /// Replaces a registration for which requests were rejected, so that the controller sends everything again.

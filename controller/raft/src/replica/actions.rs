@@ -68,6 +68,8 @@ pub enum RaftRequestFailure {
     UnsupportedVersion,
     /// The connection failed, the time was over, or the response could not be decoded.
     NoResponse,
+    /// A new connection was refused, and both nodes allow an election for that.
+    Refused,
 }
 
 /// An event for the server's log; its text is the line.
@@ -88,6 +90,11 @@ pub enum RaftReplicaReport {
         "the leader {0} of the metadata quorum has resigned, or has served no fetch for controller.quorum.fetch.timeout.ms"
     )]
     LeaderLost(BrokerId),
+    /// The leader's process seems to have ended.
+    #[error(
+        "the leader {0} of the metadata quorum refuses connections; another is elected if the voters agree"
+    )]
+    LeaderRefuses(BrokerId),
     /// An election timer has expired.
     #[error(
         "no leader of the metadata quorum can be elected: {granted} of {voters} voters have agreed, and a majority is needed"
@@ -228,6 +235,7 @@ impl RaftReplicaReport {
             | Self::UnknownCandidate(_)
             | Self::OtherDirectory(_) => true,
             Self::LeaderLost(_)
+            | Self::LeaderRefuses(_)
             | Self::Candidate(_)
             | Self::Leading(_)
             | Self::Resigned(..)

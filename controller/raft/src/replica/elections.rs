@@ -64,10 +64,9 @@ impl RaftReplica {
             RaftRole::Follower(follower) => {
                 // A leader that was never reached may have another address, which only a search finds.
                 let endpoint = follower.has_fetched.then(|| follower.endpoint.clone());
-                self.state
-                    .leader
-                    .into_iter()
-                    .for_each(|id| self.report(RaftReplicaReport::LeaderLost(id)));
+                if let Some(id) = self.state.leader.filter(|_| !self.stands_early) {
+                    self.report(RaftReplicaReport::LeaderLost(id));
+                }
                 match self.may_stand() {
                     true => self.become_prospective(endpoint),
                     false => self.become_unattached(),
@@ -327,8 +326,8 @@ impl RaftReplica {
             self.on_voter_found(voter);
         }
         match &mut self.role {
-            RaftRole::Prospective(_) if lacks_pre_vote && self.is_starting => {
-                self.is_starting = false;
+            RaftRole::Prospective(_) if lacks_pre_vote && self.stands_early => {
+                self.stands_early = false;
                 self.become_unattached();
             }
             RaftRole::Prospective(_) if lacks_pre_vote => self.become_candidate(),
@@ -357,7 +356,7 @@ impl RaftReplica {
 
     fn follow(&mut self, leader: BrokerId, endpoint: RaftEndpoint) {
         self.state.leader = Some(leader);
-        (self.candidacies, self.is_starting) = (0, false);
+        (self.candidacies, self.stands_early) = (0, false);
         self.set_role(RaftRole::Follower(RaftFollowerState::new(endpoint)));
         self.restart_fetch_timer();
     }
@@ -430,7 +429,7 @@ impl RaftReplica {
         if !self.may_support(self.log_end()) {
             return;
         }
-        (self.candidacies, self.is_starting) = (self.candidacies.saturating_add(1), false);
+        (self.candidacies, self.stands_early) = (self.candidacies.saturating_add(1), false);
         self.enter_epoch(next_epoch(self.state.epoch));
         self.state.voted = Some(self.key());
         self.set_role(RaftRole::Candidate(self.own_ballot()));

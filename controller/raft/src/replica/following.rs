@@ -18,11 +18,13 @@ use crate::voter_set::RaftEndpoint;
 /// The fetch timer is longer by up to this share. All followers get their last response at the same time, and would
 /// otherwise split the vote.
 const FETCH_TIMER_JITTER_SHARE: u32 = 40;
+/// After a refusal, each follower has this share of the election time-out before the next one stands.
+const TURN_SHARE: u32 = 10;
 
 #[derive(Debug)]
 pub(super) struct RaftFollowerState {
     pub endpoint: RaftEndpoint,
-    /// Whether a fetch has succeeded, and the leader has not resigned. Pre-votes are refused then.
+    /// Whether a fetch has succeeded, and the leader has not resigned or refused a connection since. Pre-votes are refused then.
     pub has_fetched: bool,
     /// Whether the last fetch has succeeded.
     pub is_served: bool,
@@ -124,6 +126,25 @@ impl RaftReplica {
         self.pause(RaftRequestLane::Fetch, self.fetcher.delay());
     }
 
+    /// All followers find the port closed at the same time, so they stand one after the other, in the order of their ids.
+    pub(super) fn on_leader_refuses(&mut self) {
+        let (RaftRole::Follower(follower), Some(leader)) = (&mut self.role, self.state.leader)
+        else {
+            return;
+        };
+        if !std::mem::take(&mut follower.has_fetched) {
+            return;
+        }
+        let ids = self.voters.iter().map(|it| it.key.id);
+        let earlier = ids
+            .filter(|id| *id != leader && *id < self.key().id)
+            .count();
+        let delay = self.settings.election_timeout / TURN_SHARE * earlier as u32;
+        self.deadline = self.deadline.min(self.now + delay);
+        self.stands_early = true;
+        self.report(RaftReplicaReport::LeaderRefuses(leader));
+    }
+
     /// Whether the leader that this node follows has served the request. Otherwise the response is fully processed.
     fn is_from_leader(&mut self, head: RaftResponseHead) -> bool {
         let is_served = [
@@ -213,7 +234,7 @@ impl RaftReplica {
         {
             follower.is_served = is_served;
             if is_served {
-                follower.has_fetched = true;
+                (follower.has_fetched, self.stands_early) = (true, false);
                 self.restart_fetch_timer();
             }
         }

@@ -78,7 +78,10 @@ impl SimulatedRaftCluster {
             first_voters: voters,
             controllers,
             nodes,
-            network: SimulatedRaftNetwork::default(),
+            network: SimulatedRaftNetwork {
+                has_fast_fail_over: seed % 4 >= 2,
+                ..Default::default()
+            },
             history: RaftQuorumHistory::default(),
             seen: BTreeSet::new(),
             now_ms: 0,
@@ -137,7 +140,15 @@ impl SimulatedRaftCluster {
     /// Ends the process, and loses some or all of what was not synced.
     pub fn crash(&mut self, node: usize) {
         self.trace(node, format_args!("crashes"));
-        self.nodes[node].process = None;
+        let ended = self.nodes[node].process.take();
+        let reset = ended.filter(|_| self.network.has_fast_fail_over);
+        for call in reset.iter().flat_map(|it| it.serving.values()) {
+            let failure = raft::RaftRequestFailure::NoResponse;
+            self.schedule(
+                1,
+                SimulatedRaftEvent::Failure(call.from, call.number, failure),
+            );
+        }
         let disk = &mut self.nodes[node].disk;
         let lost = self.rng.below(2 * disk.unsynced + 1).min(disk.unsynced);
         disk.log.truncate(disk.log.len() - lost);

@@ -9,7 +9,7 @@ use protocol::wire::{WireDecoder, WireEncoder};
 use raft::{RaftEndpoint, RaftRequest, RaftRequestFailure, RaftResponse};
 
 use super::cluster::SimulatedRaftCluster;
-use super::node::REQUEST_TIMEOUT_MS;
+use super::node::{REQUEST_TIMEOUT_MS, SimulatedRelease};
 
 /// A request on its way, or being served.
 #[derive(Clone, Debug)]
@@ -42,6 +42,8 @@ pub struct SimulatedRaftNetwork {
     pub blocked: Option<ApiKey>,
     /// The share of the messages that is lost. As many are late, and as many are doubled.
     pub fault_percent: usize,
+    /// The nodes have `chiplog.fast.failover`. A crash then resets connections, and some cut links refuse new ones.
+    pub has_fast_fail_over: bool,
 }
 
 impl SimulatedRaftCluster {
@@ -73,11 +75,12 @@ impl SimulatedRaftCluster {
         self.schedule(REQUEST_TIMEOUT_MS, failure(RaftRequestFailure::NoResponse));
         let [own, other] = [from, to].map(|it| self.nodes[it].release.version_max(api));
         let version = own.min(other).min(*versions.end());
-        let cuts = &self.network.cuts;
-        let is_connected = !cuts.contains(&(from, to)) && !cuts.contains(&(to, from));
+        let is_connected = !self.is_cut(from, to);
         let is_running = self.nodes[to].process.is_some();
         if own < *versions.start() || (version < *versions.start() && is_connected && is_running) {
             self.schedule(1, failure(RaftRequestFailure::UnsupportedVersion));
+        } else if self.is_refused(from, to) {
+            self.schedule(1, failure(RaftRequestFailure::Refused));
         } else if is_connected && !is_running {
             self.schedule(1, failure(RaftRequestFailure::NoResponse));
         } else if versions.contains(&version) {
@@ -96,6 +99,21 @@ impl SimulatedRaftCluster {
             self.check_request(&call);
             self.transmit(|| SimulatedRaftEvent::Request(call.clone()));
         }
+    }
+
+    /// Whether a node finds the other's port refusing, and may use that as evidence.
+    pub fn is_refused(&self, from: usize, to: usize) -> bool {
+        let are_chiplog =
+            [from, to].map(|it| self.nodes[it].release) == [SimulatedRelease::Chiplog; 2];
+        let refuses = match self.is_cut(from, to) {
+            true => to.is_multiple_of(2),
+            false => self.nodes[to].process.is_none(),
+        };
+        self.network.has_fast_fail_over && are_chiplog && refuses
+    }
+
+    pub fn is_cut(&self, one: usize, other: usize) -> bool {
+        self.network.cuts.contains(&(one, other)) || self.network.cuts.contains(&(other, one))
     }
 
     pub fn respond(&mut self, node: usize, token: u64, response: &RaftResponse) {

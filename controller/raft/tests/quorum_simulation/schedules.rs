@@ -66,6 +66,34 @@ impl SimulatedRaftCluster {
     }
 }
 
+#[test]
+fn a_leader_that_refuses_all_is_replaced_at_once() {
+    for voters in [3, 5] {
+        let (mut cluster, leader, others) = quorum(Static, voters, voters);
+        cluster.network.has_fast_fail_over = true;
+        cluster.run_for(100);
+        let (epoch, crashed_ms) = (cluster.replica(leader).epoch(), cluster.now_ms);
+        cluster.crash(leader);
+        let next = cluster.await_leader_among(&others);
+        assert!(cluster.now_ms - crashed_ms < 200);
+        assert_eq!(cluster.replica(next).epoch().0, epoch.0 + 1);
+    }
+}
+
+#[test]
+fn a_leader_that_refuses_one_voter_stays() {
+    let mut quorums = (0..).map(|seed| SimulatedRaftCluster::new(seed, Static, 3, 3));
+    let mut cluster = quorums
+        .find_map(|mut it| (it.converge() == 0).then_some(it))
+        .unwrap();
+    cluster.network.has_fast_fail_over = true;
+    let epoch = cluster.replica(0).epoch();
+    cluster.network.cuts.insert((1, 0));
+    assert!(cluster.is_refused(1, 0));
+    cluster.run_for(20_000);
+    assert_eq!((cluster.converge(), cluster.replica(0).epoch()), (0, epoch));
+}
+
 /// Figure 8 of the Raft paper.
 #[test]
 fn a_record_of_an_earlier_epoch_on_a_majority_is_not_committed() {

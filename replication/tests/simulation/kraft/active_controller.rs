@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use controller::config_source::BrokerConfigSources;
+use controller::fail_over::EarlyFencing;
 use controller::image::{
     ELR_VERSION, LeaderRecoveryState, METADATA_VERSION, TransactionalMetadataImageReplayer,
 };
 use controller::kraft_control::alter_partition::alter_partitions;
 use controller::kraft_control::{
-    self, KraftBrokerSessions, KraftDecisionContext, activation, heartbeat, leaderless, leadership,
-    registration,
+    self, KraftBrokerSessions, KraftDecisionContext, SessionSettings, activation, heartbeat,
+    leaderless, leadership, registration,
 };
 use controller::record::{FeatureLevelRecord, NoOpRecord};
 use controller::replica_directories::AssignedDirectory;
@@ -45,7 +46,7 @@ pub enum KraftRequest {
     /// With the partition's position in `partitions`.
     AlterPartition(usize, AlterPartitionRequest),
     AssignDirectory((BrokerId, BrokerEpoch), AssignedDirectory),
-    FenceExpired,
+    FenceFailed,
     ElectPreferred,
     DropOutdatedEligible,
     /// Sets `eligible.leader.replicas.version`.
@@ -93,19 +94,24 @@ pub struct KraftControllerProcess {
 }
 
 impl KraftControllerProcess {
-    pub fn new(now: Instant) -> Self {
+    pub fn new(node: usize, now: Instant) -> Self {
         Self {
             led: None,
             activated: None,
-            sessions: sessions_from(now),
+            sessions: sessions_from(node, now),
             queue: VecDeque::new(),
             pending: None,
         }
     }
 }
 
-fn sessions_from(now: Instant) -> KraftBrokerSessions {
-    KraftBrokerSessions::new(Duration::from_millis(SESSION_MS), now)
+fn sessions_from(node: usize, now: Instant) -> KraftBrokerSessions {
+    let settings = SessionSettings {
+        controller: id_of(node),
+        timeout: Duration::from_millis(SESSION_MS),
+        early_fencing: EarlyFencing::IfEndedOrSilent,
+    };
+    KraftBrokerSessions::new(settings, now)
 }
 
 type KraftDecision = Result<MetadataRecordsAndResponse<KraftResponse>, ApiError>;
@@ -117,10 +123,19 @@ impl KraftCluster {
         let controller = process.controller.as_mut().expect("it has led");
         if let KraftRequest::Heartbeat(body) = &request {
             let (id, epoch) = (BrokerId(body.broker_id), BrokerEpoch(body.broker_epoch));
-            if let Ok(sender) =
-                kraft_control::registered(process.metadata.replayer.image(), id, epoch)
-            {
-                controller.sessions.on_contact(sender, now);
+            let (image, sessions) = (process.metadata.replayer.image(), &mut controller.sessions);
+            let sender = kraft_control::registered(image, id, epoch);
+            if let Ok(sender) = sender {
+                sessions.on_contact(sender, now);
+            }
+            if body.chiplog_is_brief {
+                if sender.is_ok() && controller.led.is_some() {
+                    sessions.suspicions.on_probes(id, &body.chiplog_probes);
+                    let suspects = sessions.suspicions.suspects_for(id, image, now);
+                    self.send(node, id.0 as usize, KraftMessage::Suspects(suspects));
+                    self.check_sessions(node);
+                }
+                return;
             }
         }
         controller.queue.push_back((caller, request));
@@ -130,13 +145,13 @@ impl KraftCluster {
         let now = self.quorum.now();
         let process = self.process(node);
         if let Some(controller) = process.controller.as_mut().filter(|it| it.led.is_some()) {
-            let expiry = controller
-                .sessions
-                .next_expiry(process.metadata.replayer.image());
-            if expiry.is_some_and(|at| at <= now) {
+            let (image, sessions) = (process.metadata.replayer.image(), &controller.sessions);
+            if sessions.next_expiry(image).is_some_and(|at| at <= now)
+                || !sessions.suspicions.evidence(image, now).is_empty()
+            {
                 controller
                     .queue
-                    .push_back((None, KraftRequest::FenceExpired));
+                    .push_back((None, KraftRequest::FenceFailed));
             }
         }
     }
@@ -152,7 +167,7 @@ impl KraftCluster {
             replica.committed(),
         );
         if self.controller(node).led != led {
-            let sessions = sessions_from(self.quorum.now());
+            let sessions = sessions_from(node, self.quorum.now());
             let controller = self.controller(node);
             (controller.led, controller.sessions) = (led, sessions);
         }
@@ -340,14 +355,10 @@ impl KraftCluster {
             KraftRequest::AssignDirectory(sender, assigned) => {
                 done(leadership::assign_directories(context, *sender, &[*assigned])?.records)
             }
-            KraftRequest::FenceExpired => {
-                let decision = heartbeat::fence_expired(context, sessions);
-                self.seen.extend(
-                    decision
-                        .outcome
-                        .first()
-                        .map(|_| KraftCoverage::SessionExpired),
-                );
+            KraftRequest::FenceFailed => {
+                let decision = heartbeat::fence_failed(context, sessions);
+                self.seen
+                    .extend(decision.outcome.into_values().map(KraftCoverage::Fenced));
                 done(decision.records)
             }
             KraftRequest::ElectPreferred => done(leadership::elect_preferred_leaders(image)),

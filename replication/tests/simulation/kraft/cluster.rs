@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use controller::fail_over::Evidence;
 use controller::{MetadataImage, reassignments};
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 
@@ -28,7 +29,7 @@ const TICK_MS_MAX: u64 = 300;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KraftCoverage {
     Acknowledged,
-    SessionExpired,
+    Fenced(Evidence),
     ControlledShutdown,
     /// A controller lost the lead while a decision waited for its commit.
     DecisionInterrupted,
@@ -57,12 +58,14 @@ pub enum KraftCoverage {
 
 impl KraftCoverage {
     /// What the random schedules of the standard check must reach.
-    pub const EXPECTED: [Self; 17] = [
+    pub const EXPECTED: [Self; 19] = [
         Self::EmptyIsr,
         Self::CandidateRestored,
         Self::ResumedWithoutReplica,
         Self::Acknowledged,
-        Self::SessionExpired,
+        Self::Fenced(Evidence::SessionExpired),
+        Self::Fenced(Evidence::Refused),
+        Self::Fenced(Evidence::Silent),
         Self::ControlledShutdown,
         Self::DecisionInterrupted,
         Self::SnapshotLoaded,
@@ -203,7 +206,11 @@ impl KraftCluster {
                 .as_mut()
                 .and_then(|it| it.broker.as_mut())
             {
-                (broker.installs_from_ms, broker.request_due_ms) = (0, 0);
+                (
+                    broker.installs_from_ms,
+                    broker.request_due_ms,
+                    broker.absence.0,
+                ) = (0, 0, 0);
             }
         }
         self.partitions
@@ -281,10 +288,13 @@ impl KraftCluster {
             run,
             metadata: KraftMetadataReader::default(),
             controller: (node < self.options.controllers)
-                .then(|| KraftControllerProcess::new(self.quorum.now())),
+                .then(|| KraftControllerProcess::new(node, self.quorum.now())),
             broker: is_broker.then(|| KraftBrokerProcess::new(clean_epoch)),
         });
         self.schedule(0, KraftEvent::Tick(node, run));
+        if is_broker && self.quorum.network.has_fast_fail_over {
+            self.schedule(0, KraftEvent::Brief(node, run));
+        }
     }
 
     fn end_process(&mut self, node: usize) {
@@ -303,6 +313,7 @@ impl KraftCluster {
             }
             match self.network.pop() {
                 KraftEvent::Tick(node, run) => self.tick(node, run),
+                KraftEvent::Brief(node, run) => self.send_brief_heartbeat(node, run),
                 KraftEvent::Arrival(envelope) => self.deliver(*envelope),
             }
         }

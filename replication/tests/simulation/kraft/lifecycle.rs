@@ -1,6 +1,9 @@
 //! A broker's registration, heartbeats and controlled shutdown, as in the server's `kraft/lifecycle`.
 
+use std::collections::BTreeMap;
+
 use controller::MetadataImage;
+use controller::fail_over::Probe;
 use controller::features::SUPPORTED;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, Offset, Uuid};
@@ -27,6 +30,10 @@ pub struct KraftBrokerProcess {
     pub request_due_ms: u64,
     /// The one of these that has no response yet.
     pub call: Option<u64>,
+    /// Up to this time it sends no brief heartbeat, and probes have this outcome although it goes on serving.
+    pub absence: (u64, Probe),
+    /// Since when it probes each.
+    pub suspects: BTreeMap<i32, u64>,
 }
 
 impl KraftBrokerProcess {
@@ -40,6 +47,8 @@ impl KraftBrokerProcess {
             is_leaving: false,
             request_due_ms: 0,
             call: None,
+            absence: (0, Probe::Responds),
+            suspects: BTreeMap::new(),
         }
     }
 }
@@ -66,6 +75,7 @@ impl KraftCluster {
         {
             return;
         }
+        let chiplog_early_fencing = self.early_fencing() as i8;
         let (number, log_ends) = (self.quorum.next_number(), self.awaited_log_ends(node));
         let broker = self.broker(node);
         (broker.call, broker.request_due_ms) = (Some(number), now_ms + SESSION_MS / 2);
@@ -85,6 +95,7 @@ impl KraftCluster {
                     previous_broker_epoch: broker.previous_epoch.0,
                     chiplog_min_insync_replicas: 1,
                     chiplog_compares_logs: true,
+                    chiplog_early_fencing,
                     ..BrokerRegistrationRequest::default()
                 }))
             }
@@ -96,6 +107,7 @@ impl KraftCluster {
                 want_shut_down: broker.is_leaving,
                 chiplog_min_insync_replicas: 1,
                 chiplog_log_ends: log_ends,
+                chiplog_early_fencing,
                 ..BrokerHeartbeatRequest::default()
             }),
         };

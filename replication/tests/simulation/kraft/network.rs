@@ -13,6 +13,8 @@ use crate::network::Message;
 pub enum KraftMessage {
     Request(KraftCaller, KraftRequest),
     Response(KraftCaller, KraftRequest, Result<KraftResponse, ErrorCode>),
+    /// The response to a brief heartbeat.
+    Suspects(Vec<i32>),
     /// Between two replicas of the partition with this position in `partitions`.
     Replication(usize, Message),
 }
@@ -37,6 +39,8 @@ pub struct KraftEnvelope {
 pub enum KraftEvent {
     /// The timers of this node's process run.
     Tick(usize, u64),
+    /// Its broker sends a brief heartbeat.
+    Brief(usize, u64),
     Arrival(Box<KraftEnvelope>),
 }
 
@@ -113,6 +117,7 @@ impl KraftCluster {
             KraftMessage::Response(caller, _, response) => {
                 self.on_session_response(caller, response)
             }
+            KraftMessage::Suspects(ids) => self.set_suspects(to, &ids),
             KraftMessage::Replication(at, message) => self.on_replication(at, (from, to), message),
         }
     }

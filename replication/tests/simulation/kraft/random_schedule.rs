@@ -1,5 +1,6 @@
 //! Random clusters, and random work and faults for them.
 
+use controller::fail_over::Probe;
 use controller::replica_directories::AssignedDirectory;
 use test_rng::Rng;
 
@@ -108,6 +109,7 @@ impl KraftCluster {
             1 | 2 => {
                 let broker = self.broker(node);
                 (broker.call, broker.request_due_ms) = (None, until_ms);
+                broker.absence = (until_ms, Probe::from_code((until_ms % 3) as i8));
             }
             3 => self.shut_down(node),
             4 | 5 => {

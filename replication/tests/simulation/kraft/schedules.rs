@@ -172,7 +172,12 @@ fn the_next_controller_finishes_a_controlled_shutdown() {
     assert_eq!(cluster.partitions[1].committed.leader, Some(id_of(SECOND)));
     cluster.await_event(KraftCoverage::ControlledShutdown);
     assert_eq!(cluster.partitions[1].committed.leader, Some(id_of(THIRD)));
-    assert!(!cluster.seen.contains(&KraftCoverage::SessionExpired));
+    assert!(
+        !cluster
+            .seen
+            .iter()
+            .any(|it| matches!(it, KraftCoverage::Fenced(_)))
+    );
     cluster.converge();
 }
 

@@ -87,6 +87,7 @@ struct BrokerConnectionState {
     /// Why TLS or SASL failed.
     security_failure: RefCell<Option<String>>,
     is_closed: Cell<bool>,
+    ended: LocalNotify,
     /// Part of a response has arrived.
     is_receiving: Cell<bool>,
 }
@@ -193,6 +194,7 @@ impl BrokerConnection {
             login_response: Cell::default(),
             security_failure: RefCell::default(),
             is_closed: Cell::new(false),
+            ended: LocalNotify::new(),
             is_receiving: Cell::new(false),
         });
         let connection = BrokerConnection { shared };
@@ -266,6 +268,13 @@ impl BrokerConnection {
     /// Whether part of a response has arrived.
     pub fn is_receiving(&self) -> bool {
         self.shared.is_receiving.get()
+    }
+
+    /// Ends when the connection does.
+    pub async fn until_closed(&self) {
+        while !self.is_closed() {
+            self.shared.ended.wait().await;
+        }
     }
 
     pub fn is_closed(&self) -> bool {
@@ -385,6 +394,7 @@ impl BrokerConnectionState {
             }
         }
         self.is_closed.set(true);
+        self.ended.notify();
         self.transport.shutdown();
         self.in_flight.borrow_mut().clear();
         self.login_response.set(None);

@@ -59,6 +59,9 @@ impl<'a> Checker<'a> {
         authorizer: &'a RequestAuthorizer,
         body: &'a ProduceRequest<'_>,
     ) -> Self {
+        if let (0 | 1, Some(status)) = (body.acks, shard.node.kraft_broker()) {
+            status.fail_over.on_early_acks();
+        }
         Checker {
             shard,
             request,

@@ -7,6 +7,7 @@ use broker::outbound::connection::{
 };
 use node::state::kraft_status::{KraftActiveController, KraftBrokerStatus};
 use protocol::api::ApiKey;
+use protocol::ids::BrokerId;
 use protocol::wire::{EncodeError, WireEncoder};
 use ring::event::{First, first_of};
 
@@ -55,6 +56,10 @@ impl KraftControllerConnection {
     pub fn is_current(&self, status: &KraftBrokerStatus) -> bool {
         !self.peer.connection.is_closed()
             && status.active_controller().as_ref() == Some(&self.controller)
+    }
+
+    pub fn controller_id(&self) -> BrokerId {
+        self.controller.id
     }
 
     /// The APIs and features of the controller.

@@ -1,13 +1,15 @@
 //! What a controller does without a request: it follows the committed images, registers itself, and while it is active
-//! fences silent brokers, holds the periodic elections and writes no-op records. Runs on the controller's shard.
+//! fences failed brokers, holds the periodic elections and writes no-op records. Runs on the controller's shard.
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use broker::outbound::connection::{CONNECT_TIMEOUT, error_of};
 use broker::shard::{METADATA_SHARD, Shard};
 use config::kraft_controller::KraftControllerSettings;
+use controller::fail_over::Evidence;
 use controller::image::{AdvertisedEndpoint, METADATA_VERSION};
 use controller::kraft_control::registration::CONTROLLER_REGISTRATION_LEVEL_MIN;
 use controller::kraft_control::{KraftDecisionContext, heartbeat, leadership};
@@ -16,10 +18,11 @@ use controller::{ApiError, MetadataRecord, MetadataRecordsAndResponse};
 use logging::rate_limit::LineLimit;
 use logging::text::Quoted;
 use node::entropy::random_uuid;
+use node::state::fail_over::fencings;
 use node::state::kraft_controller_status::KraftControllerStatus;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
-use protocol::ids::Offset;
+use protocol::ids::{BrokerId, Offset};
 use protocol::messages::controller_registration::{
     ControllerRegistrationRequest, ControllerRegistrationResponse, Feature, Listener,
 };
@@ -91,6 +94,12 @@ pub async fn decide<T: Send + 'static>(
     shard.send_request(METADATA_SHARD, change).await
 }
 
+/// Logs and counts a fencing that is committed.
+pub fn report_fencing((broker, evidence): (BrokerId, Evidence)) {
+    fencings(evidence).fetch_add(1, Ordering::Relaxed);
+    tracing::warn!(%broker, evidence = evidence.name(), "fenced a broker that {}", evidence.description());
+}
+
 fn status_of(shard: &Shard) -> Arc<KraftControllerStatus> {
     KraftVoterHandle::of(shard).status.clone()
 }
@@ -152,13 +161,11 @@ async fn fence_forever(shard: Rc<Shard>) {
     loop {
         let epoch = status.node.wait_until(|_| status.led_epoch()).await;
         let fenced = decide(&shard, |context, status| {
-            Ok(status.with_sessions(|it| heartbeat::fence_expired(context, it)))
+            Ok(status.with_sessions(|it| heartbeat::fence_failed(context, it)))
         });
         let now = match fenced.await {
             Ok(brokers) => {
-                for broker in brokers {
-                    tracing::warn!(%broker, "fenced a broker that has sent no heartbeat for broker.session.timeout.ms");
-                }
+                brokers.into_iter().for_each(report_fencing);
                 ring::timer::read_clock()
             }
             Err(_) => ring::timer::read_clock() + PAUSE_MIN,
@@ -170,9 +177,9 @@ async fn fence_forever(shard: Rc<Shard>) {
         let due = expiry
             .into_iter()
             .fold(now + SESSION_CHECK_INTERVAL, std::cmp::min);
-        let changed = status
-            .node
-            .wait_until(|_| (status.led_epoch() != Some(epoch)).then_some(()));
+        let changed = status.node.wait_until(|_| {
+            (status.led_epoch() != Some(epoch) || status.take_fencing_due()).then_some(())
+        });
         ring::event::first_of(changed, ring::timer::sleep_until(due)).await;
         if ring::timer::read_clock() > due + PAUSE_MIN {
             ring::timer::sleep(PAUSE_MIN).await;

@@ -1,19 +1,22 @@
 //! Sends the broker's heartbeats (BrokerHeartbeat): one at a time, in an interval, and at once when it has
-//! something new to report.
+//! something new to report. With the fast fail-over, brief heartbeats fill the interval.
 //!
 //! As in Kafka, a broker that was fenced keeps running, and its next heartbeats have it unfenced.
 //!
 //! One whose registration was replaced stops. Kafka's keeps running, and never gets a role again.
 
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use broker::outbound::backoff::RetryBackoff;
 use broker::outbound::connection::error_of;
+use controller::fail_over::{BRIEF_HEARTBEAT_INTERVAL, EarlyFencing, OVERDUE};
 use node::state::kraft_status::{KraftActiveController, KraftBrokerStatus};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use ring::event::first_of;
 
 use super::lifecycle_connection::KraftLifecycleConnection;
 use super::registration::KraftBrokerRegistration;
@@ -60,11 +63,23 @@ struct KraftHeartbeatUrgentState {
     failed_directories: Vec<Uuid>,
     cordoned_directories: Option<Vec<Uuid>>,
     requests: u64,
+    early_fencing: EarlyFencing,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Full,
+    /// It only shows that the broker runs, and reports its probes.
+    Brief,
 }
 
 impl KraftHeartbeatUrgentState {
-    fn of(status: &KraftBrokerStatus) -> Self {
+    fn of(connection: &KraftLifecycleConnection<'_>) -> Self {
+        let status = connection.status;
         Self {
+            early_fencing: status
+                .fail_over
+                .early_fencing(connection.settings.early_fencing),
             is_ready_to_unfence: status.is_ready_to_unfence(),
             is_leaving: status.is_leaving(),
             failed_directories: status.failed_directories(),
@@ -85,7 +100,7 @@ pub(super) async fn send_until_shutdown(
     let (mut reported_directories, mut unreported_since) = (0, None);
     let mut first_rejection = None;
     loop {
-        let state = KraftHeartbeatUrgentState::of(status);
+        let state = KraftHeartbeatUrgentState::of(connection);
         if state.failed_directories.len() > reported_directories {
             let since = unreported_since.get_or_insert_with(Instant::now);
             let timeout = settings.failed_directory_timeout;
@@ -93,7 +108,7 @@ pub(super) async fn send_until_shutdown(
                 return Err(KraftHeartbeatError::FailedDirectoryUnreported(timeout));
             }
         }
-        let response = match send(connection, registration, &state).await {
+        let response = match send(connection, registration, &state, Kind::Full).await {
             Ok(response) => response,
             Err(ControllerRequestError::Rejected(
                 code @ (ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered),
@@ -138,10 +153,40 @@ pub(super) async fn send_until_shutdown(
             true => INTERVAL_WHILE_WAITING.min(settings.heartbeat_interval),
             false => settings.heartbeat_interval,
         };
+        wait_for_next(connection, registration, &state, interval).await;
+    }
+}
+
+/// Returns when a full heartbeat is due.
+async fn wait_for_next(
+    connection: &mut KraftLifecycleConnection<'_>,
+    registration: &KraftBrokerRegistration,
+    state: &KraftHeartbeatUrgentState,
+    interval: Duration,
+) {
+    let (status, mut sent_at) = (connection.status, Instant::now());
+    let due = sent_at + interval;
+    loop {
         ring::timer::sleep(INTERVAL_MIN).await;
-        let changed =
-            status.wait_until(|now| (KraftHeartbeatUrgentState::of(now) != state).then_some(()));
-        let _ = ring::timer::timeout(interval.saturating_sub(INTERVAL_MIN), changed).await;
+        let is_changed = || KraftHeartbeatUrgentState::of(connection) != *state;
+        let changed = status.wait_until(|_| is_changed().then_some(()));
+        let full = first_of(changed, ring::timer::sleep_until(due));
+        if connection.watcher.is_none() {
+            full.await;
+            return;
+        }
+        let brief = ring::timer::sleep_until(sent_at + BRIEF_HEARTBEAT_INTERVAL);
+        first_of(full, first_of(brief, status.fail_over.changed())).await;
+        sent_at = Instant::now();
+        if sent_at >= due || is_changed() || !connection.is_current() {
+            return;
+        }
+        match send(connection, registration, state, Kind::Brief).await {
+            Ok(it) if it.is_fenced == status.is_fenced() => {
+                status.on_heartbeat_accepted(it.is_fenced)
+            }
+            _ => return,
+        }
     }
 }
 
@@ -161,8 +206,9 @@ async fn send(
     connection: &mut KraftLifecycleConnection<'_>,
     registration: &KraftBrokerRegistration,
     state: &KraftHeartbeatUrgentState,
+    kind: Kind,
 ) -> Result<BrokerHeartbeatResponse, ControllerRequestError> {
-    let status = connection.status;
+    let (status, watcher) = (connection.status, connection.watcher);
     let sent = connection.send_request(ApiKey::BrokerHeartbeat, |encoder, version| {
         let request = BrokerHeartbeatRequest {
             broker_id: status.broker_id.0,
@@ -175,13 +221,36 @@ async fn send(
                 .filter(|_| version >= CORDONS_SINCE),
             chiplog_min_insync_replicas: registration.min_insync_replicas,
             chiplog_compares_logs: !registration.is_migrating(),
-            chiplog_log_ends: status.log_ends(),
+            chiplog_log_ends: match kind {
+                Kind::Full => status.log_ends(),
+                Kind::Brief => Vec::new(),
+            },
+            chiplog_early_fencing: state.early_fencing as i8,
+            chiplog_is_brief: kind == Kind::Brief,
+            chiplog_probes: status.fail_over.report(),
         };
         request.encode(encoder, version)
     });
-    let response = sent.await?.decode(BrokerHeartbeatResponse::decode)?;
+    // The next controller will ask about the broker in the process of this one.
+    let suspect_controller = || {
+        watcher
+            .into_iter()
+            .for_each(|id| status.fail_over.add_suspect(id))
+    };
+    let mut sent = pin!(sent);
+    let received = match ring::timer::timeout(OVERDUE, &mut sent).await {
+        Ok(received) => received.inspect_err(|_| suspect_controller()),
+        Err(_) => {
+            suspect_controller();
+            sent.await
+        }
+    };
+    let response = received?.decode(BrokerHeartbeatResponse::decode)?;
     match error_of(response.error_code) {
-        ErrorCode::None => Ok(response),
+        ErrorCode::None => {
+            status.fail_over.set_suspects(&response.chiplog_suspects);
+            Ok(response)
+        }
         code => Err(ControllerRequestError::Rejected(code)),
     }
 }

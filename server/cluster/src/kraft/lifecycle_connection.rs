@@ -5,8 +5,10 @@ use std::time::Duration;
 use broker::outbound::backoff::RetryBackoff;
 use broker::outbound::connection::ResponseFrame;
 use config::KraftBrokerSettings;
+use controller::fail_over::EarlyFencing;
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::ApiKey;
+use protocol::ids::BrokerId;
 use protocol::wire::{EncodeError, WireEncoder};
 
 use crate::inter_broker::controller_client::ControllerRequestError;
@@ -17,6 +19,8 @@ pub(super) struct KraftLifecycleConnection<'a> {
     pub status: &'a KraftBrokerStatus,
     pub settings: &'a KraftBrokerSettings,
     open: Option<KraftControllerConnection>,
+    /// The controller of the last response, if it and this broker have the fast fail-over.
+    pub watcher: Option<BrokerId>,
 }
 
 impl<'a> KraftLifecycleConnection<'a> {
@@ -25,6 +29,7 @@ impl<'a> KraftLifecycleConnection<'a> {
             status,
             settings,
             open: None,
+            watcher: None,
         }
     }
 
@@ -48,8 +53,18 @@ impl<'a> KraftLifecycleConnection<'a> {
         let version_max = api.spec().version_max;
         let sent = open.send_request(status, api, version_max, timeout, encode);
         let response = sent.await?;
+        let is_watched = self.settings.early_fencing != EarlyFencing::Never
+            && open.versions().has_fast_fail_over();
+        self.watcher = is_watched.then(|| open.controller_id());
         self.open = Some(open);
         Ok(response)
+    }
+
+    /// Whether the next request goes to the controller of the last response, on the same connection.
+    pub fn is_current(&self) -> bool {
+        self.open
+            .as_ref()
+            .is_some_and(|it| it.is_current(self.status))
     }
 
     /// The finalized features that the controller of the last response has reported. Closes the connection, so

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use broker::outbound::backoff::RetryBackoff;
 use broker::outbound::connection::{BrokerConnectionError, error_of};
 use config::kraft::KraftControllerAddress;
+use controller::fail_over::EarlyFencing;
 use controller::features;
 use controller::image::{AdvertisedEndpoint, KRAFT_VERSION, METADATA_VERSION};
 use node::state::kraft_status::KraftBrokerStatus;
@@ -158,8 +159,12 @@ impl KraftBrokerRegistration {
         connection: &mut KraftLifecycleConnection<'_>,
     ) -> Result<(), KraftRegistrationError> {
         let status = connection.status;
+        let early_fencing = status
+            .fail_over
+            .early_fencing(connection.settings.early_fencing);
         let sent = connection.send_request(ApiKey::BrokerRegistration, |encoder, version| {
-            self.request(status, version).encode(encoder, version)
+            self.request(status, early_fencing, version)
+                .encode(encoder, version)
         });
         let received = match sent.await {
             Err(ControllerRequestError::Unknown) => {
@@ -201,6 +206,7 @@ impl KraftBrokerRegistration {
     fn request<'a>(
         &'a self,
         status: &'a KraftBrokerStatus,
+        early_fencing: EarlyFencing,
         version: i16,
     ) -> BrokerRegistrationRequest<'a> {
         let listeners = self.endpoints.iter().map(|endpoint| Listener {
@@ -231,6 +237,7 @@ impl KraftBrokerRegistration {
             log_dirs,
             previous_broker_epoch: self.previous_epoch.0,
             chiplog_min_insync_replicas: self.min_insync_replicas,
+            chiplog_early_fencing: early_fencing as i8,
             chiplog_compares_logs: !self.is_migrating(),
         }
     }

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 use controller::MetadataImage;
-use controller::kraft_control::{KraftBrokerSessions, KraftDecisionContext};
+use controller::fail_over::EarlyFencing;
+use controller::kraft_control::{KraftBrokerSessions, KraftDecisionContext, SessionSettings};
 use protocol::ids::{LeaderEpoch, Offset};
 use protocol::messages::describe_quorum::ReplicaState;
 use ring::RuntimeHeartbeat;
@@ -23,11 +24,12 @@ pub struct KraftControllerStatus {
     /// That of the controller's thread.
     pub heartbeat: RuntimeHeartbeat,
     voters_query: Mutex<Option<VotersQuery>>,
-    session_timeout: Duration,
+    session_settings: SessionSettings,
     allows_unclean_by_default: bool,
     led_epoch: AtomicI32,
     log_end: AtomicI64,
     sessions: Mutex<KraftBrokerSessions>,
+    is_fencing_due: AtomicBool,
     is_stopping: AtomicBool,
     has_stopped: AtomicBool,
 }
@@ -35,18 +37,19 @@ pub struct KraftControllerStatus {
 impl KraftControllerStatus {
     pub fn new(
         node: Arc<KraftBrokerStatus>,
-        session_timeout: Duration,
+        session_settings: SessionSettings,
         allows_unclean_by_default: bool,
     ) -> Self {
         Self {
             node,
             heartbeat: RuntimeHeartbeat::default(),
             voters_query: Mutex::default(),
-            session_timeout,
+            session_settings,
             allows_unclean_by_default,
             led_epoch: AtomicI32::new(LeaderEpoch::NONE.0),
             log_end: AtomicI64::new(0),
-            sessions: Mutex::new(KraftBrokerSessions::new(session_timeout, Instant::now())),
+            sessions: Mutex::new(KraftBrokerSessions::new(session_settings, Instant::now())),
+            is_fencing_due: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
             has_stopped: AtomicBool::new(false),
         }
@@ -62,7 +65,7 @@ impl KraftControllerStatus {
     pub fn set_led_epoch(&self, epoch: Option<LeaderEpoch>) {
         if epoch != self.led_epoch() {
             self.with_sessions(|it| {
-                *it = KraftBrokerSessions::new(self.session_timeout, Instant::now())
+                *it = KraftBrokerSessions::new(self.session_settings, Instant::now())
             });
             self.led_epoch
                 .store(epoch.unwrap_or(LeaderEpoch::NONE).0, Ordering::Release);
@@ -92,6 +95,23 @@ impl KraftControllerStatus {
     /// Only the controller's thread takes this lock.
     pub fn with_sessions<T>(&self, call: impl FnOnce(&mut KraftBrokerSessions) -> T) -> T {
         call(&mut self.sessions.lock().expect("lock poisoned"))
+    }
+
+    /// Has the suspects fenced if there is enough evidence now (`kraft/controller_timers`).
+    pub fn judge_suspects(&self, image: &MetadataImage) {
+        let evidence = self.with_sessions(|it| it.suspicions.evidence(image, Instant::now()));
+        if !evidence.is_empty() {
+            self.is_fencing_due.store(true, Ordering::Release);
+            self.node.wake();
+        }
+    }
+
+    pub fn take_fencing_due(&self) -> bool {
+        self.is_fencing_due.swap(false, Ordering::AcqRel)
+    }
+
+    pub fn has_fast_fail_over(&self) -> bool {
+        self.session_settings.early_fencing != EarlyFencing::Never
     }
 
     /// Has the controller's thread ask the leader (`kraft/describe_voters`). Blocks; for one caller at a time.

@@ -13,6 +13,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset, Uuid};
 use protocol::messages::api_versions::ApiVersion;
 use protocol::messages::broker_heartbeat::ChiplogLogEnd;
 
+use super::fail_over::FailOver;
 use super::kraft_statistics::KraftObserverStatistics;
 use super::listener_security::ListenerSecurity;
 use crate::state::waiters::Waiters;
@@ -33,6 +34,7 @@ pub struct KraftBrokerStatus {
     pub broker_id: BrokerId,
     pub cluster_id: String,
     pub observer_statistics: KraftObserverStatistics,
+    pub fail_over: FailOver,
     controller_security: Mutex<Arc<ListenerSecurity>>,
     controller: Mutex<Option<KraftActiveController>>,
     /// Why the observer has no leader.
@@ -68,6 +70,7 @@ impl KraftBrokerStatus {
             broker_id,
             cluster_id,
             observer_statistics: KraftObserverStatistics::default(),
+            fail_over: FailOver::default(),
             controller_security: Mutex::new(Arc::new(controller_security)),
             controller: Mutex::default(),
             quorum_problem: Mutex::default(),

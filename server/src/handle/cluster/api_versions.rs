@@ -10,6 +10,7 @@ use broker::shard::Shard;
 use cluster::kraft::registration;
 use controller::features;
 use controller::image::METADATA_VERSION;
+use node::state::metadata_mode::MetadataMode;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::messages::api_versions::{
@@ -60,6 +61,7 @@ pub fn response(
         },
         finalized_features_epoch: shard.metadata_offset.get().0,
         finalized_features: finalized.collect(),
+        chiplog_fast_failover: matches!(&shard.node.metadata_mode, MetadataMode::KraftController(it) if it.has_fast_fail_over()),
         zk_migration_ready: zk_broker.is_some_and(|it| it.migration().is_some()),
         ..Default::default()
     }

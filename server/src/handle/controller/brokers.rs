@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::shard::Shard;
-use cluster::kraft::controller_timers::decide;
+use cluster::kraft::controller_timers::{decide, report_fencing};
 use cluster::kraft::voter::KraftVoterHandle;
 use cluster::kraft::watch_log_comparisons::{elected_by, report_elected};
 use controller::kraft_control::{
@@ -47,9 +47,19 @@ pub async fn register(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         .into_owned();
     let broker = BrokerId(body.broker_id);
     let registered = decide(&shard, move |context, status| {
-        status.with_sessions(|it| registration::register_broker(context, it, &body))
-    })
-    .await;
+        let decided = status.with_sessions(|it| registration::register_broker(context, it, &body));
+        let MetadataRecordsAndResponse { records, outcome } =
+            decided.inspect_err(|_| status.judge_suspects(context.image))?;
+        let expiries = status.with_sessions(|it| it.expiries(context.image, context.now));
+        let former = context.image.broker(broker);
+        let has_fenced = former.is_some_and(|it| !it.fenced && it.epoch != outcome);
+        let outcome = (outcome, has_fenced.then_some(expiries));
+        Ok(MetadataRecordsAndResponse { records, outcome })
+    });
+    let registered = registered.await.map(|(epoch, fenced)| {
+        fenced.into_iter().flatten().for_each(report_fencing);
+        epoch
+    });
     match &registered {
         Ok(epoch) => tracing::info!(%broker, %epoch, "registered a broker"),
         Err(refusal) if refusal.code == ErrorCode::NotController => {}
@@ -74,6 +84,26 @@ pub async fn heartbeat(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome 
     let (voter, broker) = (KraftVoterHandle::of(&shard), BrokerId(body.broker_id));
     let image = voter.committed().image;
     let sender = kraft_control::registered(&image, broker, BrokerEpoch(body.broker_epoch));
+    let respond = |mut response: BrokerHeartbeatResponse| {
+        let (image, now) = (voter.committed().image, ring::timer::now());
+        response.chiplog_suspects = voter
+            .status
+            .with_sessions(|it| it.suspicions.suspects_for(broker, &image, now));
+        request.respond(&response, BrokerHeartbeatResponse::encode)
+    };
+    if let (Ok(sender), Some(_)) = (sender, voter.status.led_epoch()) {
+        voter.status.with_sessions(|it| {
+            it.on_contact(sender, ring::timer::now());
+            it.suspicions.on_probes(broker, &body.chiplog_probes);
+        });
+        voter.status.judge_suspects(&image);
+        if body.chiplog_is_brief {
+            return respond(BrokerHeartbeatResponse {
+                is_fenced: sender.fenced,
+                ..Default::default()
+            });
+        }
+    }
     let mut decision = pin!(decide(&shard, move |context, status| {
         let MetadataRecordsAndResponse { records, outcome } =
             status.with_sessions(|it| kraft_control::heartbeat::heartbeat(context, it, &body))?;
@@ -101,7 +131,7 @@ pub async fn heartbeat(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome 
                 };
                 tracing::info!(%broker, "{what} a broker at its request");
             }
-            request.respond(&response, BrokerHeartbeatResponse::encode)
+            respond(response)
         }
         Err(error) => error_responses::broker_heartbeat(&request, error.code),
     }

@@ -64,6 +64,9 @@ pub fn znodes(all: &Znodes) -> Znodes {
                 if path == "/latest_producer_id_block" {
                     mask_block(&mut json);
                 }
+                if let Some(fields) = json.as_object_mut() {
+                    fields.remove("chiplog_fast_failover");
+                }
                 json.sort_all_objects();
                 mask(&json.to_string())
             }

@@ -25,6 +25,25 @@ const OF_HEARTBEAT: &str = r#"
         { "name": "EndOffset", "type": "int64", "versions": "0+" }
     ]}"#;
 
+const OF_FENCING: &str = r#"
+    { "name": "ChiplogEarlyFencing", "type": "int8", "versions": "0+", "taggedVersions": "0+", "tag": 10003 }"#;
+
+const OF_PROBES: &str = r#"
+    { "name": "ChiplogIsBrief", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10004 },
+    { "name": "ChiplogProbes", "type": "[]ChiplogProbe", "versions": "0+", "taggedVersions": "0+", "tag": 10005,
+      "fields": [
+        { "name": "BrokerId", "type": "int32", "versions": "0+" },
+        { "name": "BrokerEpoch", "type": "int64", "versions": "0+" },
+        { "name": "Outcome", "type": "int8", "versions": "0+" },
+        { "name": "FailingMs", "type": "int32", "versions": "0+" }
+    ]}"#;
+
+const OF_SUSPECTS: &str = r#"
+    { "name": "ChiplogSuspects", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000 }"#;
+
+const OF_CONTROLLER: &str = r#"
+    { "name": "ChiplogFastFailover", "type": "bool", "versions": "3+", "taggedVersions": "3+", "tag": 10000 }"#;
+
 const OF_RESTORED_PARTITION: &str = r#"
     { "name": "ChiplogRestoredEnd", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 10002 }"#;
 
@@ -42,8 +61,18 @@ pub fn add_to(schema: &mut Value) {
         Some("CreateTopicsRequest") => {
             return append(&mut schema["fields"][0], &[OF_RESTORED_TOPIC]);
         }
-        Some("RegisterBrokerRecord" | "BrokerRegistrationRequest") => &[OF_BROKER, OF_COMPARISON],
-        Some("BrokerHeartbeatRequest") => &[OF_BROKER, OF_HEARTBEAT, OF_COMPARISON],
+        Some("RegisterBrokerRecord" | "BrokerRegistrationRequest") => {
+            &[OF_BROKER, OF_COMPARISON, OF_FENCING]
+        }
+        Some("BrokerHeartbeatRequest") => &[
+            OF_BROKER,
+            OF_HEARTBEAT,
+            OF_COMPARISON,
+            OF_FENCING,
+            OF_PROBES,
+        ],
+        Some("BrokerHeartbeatResponse") => &[OF_SUSPECTS],
+        Some("ApiVersionsResponse") => &[OF_CONTROLLER],
         _ => return,
     };
     append(schema, own);

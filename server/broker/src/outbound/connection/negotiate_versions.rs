@@ -99,6 +99,11 @@ impl BrokerConnectionWithApiVersions {
         found.map(|it| (it.min_version, it.max_version))
     }
 
+    /// Whether the other node is a controller with `chiplog.fast.failover`.
+    pub fn has_fast_fail_over(&self) -> bool {
+        self.versions.chiplog_fast_failover
+    }
+
     /// All APIs of the other node.
     pub fn api_versions(&self) -> &[ApiVersion] {
         &self.versions.api_keys

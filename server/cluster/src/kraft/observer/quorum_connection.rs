@@ -9,6 +9,8 @@ use std::time::Duration;
 use broker::outbound::connection::{
     BrokerConnectionError, BrokerConnectionWithApiVersions, ResponseFrame,
 };
+use broker::outbound::probe::outcome_of;
+use controller::fail_over::Probe;
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::ApiKey;
 use protocol::wire::{EncodeError, WireEncoder};
@@ -19,6 +21,9 @@ use raft::RaftEndpoint;
 pub enum KraftQuorumRequestError {
     #[error(transparent)]
     Connection(#[from] BrokerConnectionError),
+    /// The process at the address seems to have ended.
+    #[error(transparent)]
+    Refused(BrokerConnectionError),
     #[error(
         "it does not serve the metadata log in a version that this broker knows: check that the address is \
          that of a controller's listener"
@@ -31,6 +36,8 @@ pub enum KraftQuorumRequestError {
 #[derive(Default)]
 pub struct KraftQuorumConnection {
     open: Option<(RaftEndpoint, BrokerConnectionWithApiVersions)>,
+    /// Whether the last controller that it has reached has `chiplog.fast.failover`.
+    pub has_fast_fail_over: bool,
 }
 
 impl KraftQuorumConnection {
@@ -47,9 +54,14 @@ impl KraftQuorumConnection {
             None => {
                 let endpoint = status.controller_endpoint(&destination.host, destination.port);
                 BrokerConnectionWithApiVersions::open_to_controller(status, &endpoint, timeout)
-                    .await?
+                    .await
+                    .map_err(|error| match outcome_of(&error) {
+                        Probe::Refused => KraftQuorumRequestError::Refused(error),
+                        _ => error.into(),
+                    })?
             }
         };
+        self.has_fast_fail_over = peer.has_fast_fail_over();
         let newest = peer.newest_version(api, *versions.end());
         // A broker serves Fetch too, but only a controller serves FetchSnapshot.
         if peer.versions_of(ApiKey::FetchSnapshot).is_none() {

@@ -67,7 +67,16 @@ impl KraftVoterConnections {
                 {
                     RaftRequestFailure::UnsupportedVersion
                 }
-                error => this.report(&key.0, &error),
+                KraftQuorumRequestError::Refused(_)
+                    if connection.has_fast_fail_over && this.handle.status.has_fast_fail_over() =>
+                {
+                    this.report(&key.0, &error);
+                    RaftRequestFailure::Refused
+                }
+                error => {
+                    this.report(&key.0, &error);
+                    RaftRequestFailure::NoResponse
+                }
             });
             let mut idle = this.idle.borrow_mut();
             if idle.len() >= IDLE_CONNECTIONS_MAX {
@@ -80,11 +89,7 @@ impl KraftVoterConnections {
         });
     }
 
-    fn report(
-        &self,
-        endpoint: &RaftEndpoint,
-        error: &KraftQuorumRequestError,
-    ) -> RaftRequestFailure {
+    fn report(&self, endpoint: &RaftEndpoint, error: &KraftQuorumRequestError) {
         static LINES: LineLimit = LineLimit::new(10, 1);
         let node = &self.handle.status.node;
         if node.quorum_problem().is_none() {
@@ -93,6 +98,5 @@ impl KraftVoterConnections {
         if let Some(more) = LINES.due(endpoint) {
             tracing::warn!(%endpoint, %error, "could not reach another controller; retrying{more}");
         }
-        RaftRequestFailure::NoResponse
     }
 }

@@ -1,0 +1,73 @@
+//! Brief heartbeats and probes, as in the server's `kraft/heartbeats` and `kraft/probe_suspects`.
+
+use controller::fail_over::{BRIEF_HEARTBEAT_INTERVAL, EarlyFencing, Probe};
+use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, ChiplogProbe};
+
+use super::active_controller::KraftRequest;
+use super::cluster::{KraftCluster, id_of};
+use super::network::KraftEvent;
+
+impl KraftCluster {
+    pub fn early_fencing(&self) -> EarlyFencing {
+        match self.quorum.network.has_fast_fail_over {
+            true => EarlyFencing::IfEndedOrSilent,
+            false => EarlyFencing::Never,
+        }
+    }
+
+    pub fn send_brief_heartbeat(&mut self, node: usize, run: u64) {
+        if self.processes[node].as_ref().is_none_or(|it| it.run != run) {
+            return;
+        }
+        self.schedule(
+            BRIEF_HEARTBEAT_INTERVAL.as_millis() as u64,
+            KraftEvent::Brief(node, run),
+        );
+        let (now_ms, number) = (self.quorum.now_ms, self.quorum.next_number());
+        let broker = self.broker(node);
+        if broker.installed.is_none() || broker.absence.0 > now_ms {
+            return;
+        }
+        let (epoch, suspects) = (broker.epoch, broker.suspects.clone());
+        let probes = suspects.into_iter().filter_map(|(id, since_ms)| {
+            let image = self.broker(node).installed.as_ref()?;
+            Some(ChiplogProbe {
+                broker_id: id,
+                broker_epoch: image.broker(id_of(id as usize))?.epoch.0,
+                outcome: self.probe(node, id as usize) as i8,
+                failing_ms: (now_ms - since_ms) as i32,
+            })
+        });
+        let request = BrokerHeartbeatRequest {
+            broker_id: id_of(node).0,
+            broker_epoch: epoch.0,
+            chiplog_is_brief: true,
+            chiplog_probes: probes.collect(),
+            ..Default::default()
+        };
+        self.call_controller(node, number, KraftRequest::Heartbeat(request));
+    }
+
+    pub fn set_suspects(&mut self, node: usize, ids: &[i32]) {
+        let (now_ms, suspects) = (self.quorum.now_ms, &mut self.broker(node).suspects);
+        suspects.retain(|id, _| ids.contains(id));
+        for id in ids {
+            suspects.entry(*id).or_insert(now_ms);
+        }
+    }
+
+    fn probe(&mut self, from: usize, to: usize) -> Probe {
+        let now_ms = self.quorum.now_ms;
+        if self.quorum.is_refused(from, to) {
+            Probe::Refused
+        } else if self.quorum.is_cut(from, to) || self.processes[to].is_none() {
+            Probe::Silent
+        } else if self.broker(to).installed.is_none() {
+            Probe::Refused
+        } else if self.broker(to).absence.0 > now_ms {
+            self.broker(to).absence.1
+        } else {
+            Probe::Responds
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! What a broker's heartbeats report for the fast fail-over: its probes of suspects, and whether it acknowledges records
+//! that no follower has. The thread `kraft` and the shards share it.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::time::{Duration, Instant};
+
+use controller::fail_over::{EarlyFencing, Evidence, Probe};
+use protocol::ids::{BrokerEpoch, BrokerId};
+use protocol::messages::broker_heartbeat::ChiplogProbe;
+
+use super::waiters::Waiters;
+
+/// How long a request with acks=0 or acks=1 keeps the broker from being fenced for silence.
+const EARLY_ACKS_HOLD: Duration = Duration::from_secs(5 * 60);
+
+/// The broker and the controller of a process have a node's state each, but one set of metrics.
+static FENCINGS: [AtomicU64; Evidence::ALL.len()] = [const { AtomicU64::new(0) }; _];
+
+/// The number of brokers that this process has fenced or unregistered for this evidence.
+pub fn fencings(evidence: Evidence) -> &'static AtomicU64 {
+    &FENCINGS[evidence as usize]
+}
+
+#[derive(Default)]
+pub struct FailOver {
+    /// `None` until the metadata shard has taken the suspect.
+    suspects: Mutex<BTreeMap<BrokerId, Option<Arc<Findings>>>>,
+    has_new_outcome: AtomicBool,
+    has_early_acks: AtomicBool,
+    early_acks_at: Mutex<Option<Instant>>,
+    waiters: Waiters,
+}
+
+/// What the probes of one suspect have found. It is dropped with the suspicion.
+#[derive(Default)]
+pub struct Findings(Mutex<Option<Finding>>);
+
+#[derive(Clone, Copy)]
+pub struct Finding {
+    pub epoch: BrokerEpoch,
+    pub outcome: Probe,
+    /// The start of the first probe after the last response.
+    pub failing_since: Instant,
+}
+
+impl FailOver {
+    /// A producer does not wait for the followers. Of the calls between two heartbeats only the first writes.
+    #[inline]
+    pub fn on_early_acks(&self) {
+        if !self.has_early_acks.load(Relaxed) {
+            self.has_early_acks.store(true, Relaxed);
+        }
+    }
+
+    /// A leader that is only cut off goes on acknowledging such records, and an election would lose them.
+    pub fn early_fencing(&self, configured: EarlyFencing) -> EarlyFencing {
+        let mut last = locked(&self.early_acks_at);
+        if self.has_early_acks.swap(false, Relaxed) {
+            *last = Some(Instant::now());
+        }
+        match last.is_some_and(|at| at.elapsed() < EARLY_ACKS_HOLD) {
+            true => configured.min(EarlyFencing::IfEnded),
+            false => configured,
+        }
+    }
+
+    /// Replaces the suspects by those of the controller.
+    pub fn set_suspects(&self, ids: &[i32]) {
+        locked(&self.suspects).retain(|id, _| ids.contains(&id.0));
+        ids.iter().for_each(|id| self.add_suspect(BrokerId(*id)));
+    }
+
+    pub fn add_suspect(&self, id: BrokerId) {
+        let is_new = locked(&self.suspects).entry(id).or_default().is_none();
+        if is_new {
+            self.waiters.wake();
+        }
+    }
+
+    pub async fn next_suspect(&self) -> (BrokerId, Weak<Findings>) {
+        let take = || {
+            let mut suspects = locked(&self.suspects);
+            let (id, findings) = suspects.iter_mut().find(|(_, it)| it.is_none())?;
+            Some((*id, Arc::downgrade(findings.insert(Arc::default()))))
+        };
+        self.waiters.until(take).await
+    }
+
+    /// Returns whether the broker is still a suspect.
+    pub fn record(&self, findings: &Weak<Findings>, new: Finding) -> bool {
+        let Some(findings) = findings.upgrade() else {
+            return false;
+        };
+        let before = locked(&findings.0).replace(new);
+        if before.is_some_and(|it| it.outcome != new.outcome) {
+            self.has_new_outcome.store(true, Relaxed);
+            self.waiters.wake();
+        }
+        true
+    }
+
+    /// Ends when an outcome differs from that in the last [`Self::report`].
+    pub async fn changed(&self) {
+        self.waiters
+            .until(|| self.has_new_outcome.load(Relaxed).then_some(()))
+            .await;
+    }
+
+    pub fn report(&self) -> Vec<ChiplogProbe> {
+        self.has_new_outcome.store(false, Relaxed);
+        let suspects = locked(&self.suspects);
+        let probes = suspects.iter().filter_map(|(id, findings)| {
+            let found = (*locked(&findings.as_ref()?.0))?;
+            let failing_ms = found.failing_since.elapsed().as_millis();
+            Some(ChiplogProbe {
+                broker_id: id.0,
+                broker_epoch: found.epoch.0,
+                outcome: found.outcome as i8,
+                failing_ms: failing_ms.try_into().unwrap_or(i32::MAX),
+            })
+        });
+        probes.collect()
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("lock poisoned")
+}

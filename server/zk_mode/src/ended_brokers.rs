@@ -1,0 +1,224 @@
+//! Removes the registration of a broker whose process has ended, so that nothing waits for the end of its session.
+//!
+//! The controller keeps an idle connection to each broker, and each broker one to the controller. If one ends and the next
+//! is refused, a proxy may be the cause. So the watcher first *challenges* the broker: it writes its registration again,
+//! which makes the znode's version even. A broker that runs makes the version odd again, and the removal then fails.
+//!
+//! Runs on the metadata shard, and only between brokers whose registrations both allow it.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use broker::outbound::backoff::RetryBackoff;
+use broker::outbound::probe::probe;
+use broker::shard::Shard;
+use controller::fail_over::{Evidence, OVERDUE, Probe};
+use controller::zookeeper::{
+    ControllerZnodeContent, ZkBrokerRegistration, ZnodeContent, ZnodePath,
+};
+use node::state::fail_over::fencings;
+use protocol::ids::BrokerId;
+use ring::event::{First, OneshotReceiver, first_of, oneshot};
+use zookeeper::session::ZkSession;
+use zookeeper::{RETRY_AFTER, VersionedZnode, ZkResult, ZkWriteOp, ZooKeeperClient};
+
+use super::PAUSE_AFTER_ERROR;
+
+/// The longest pause between two probes of a broker that cannot be connected to.
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+
+pub async fn watch_forever(shard: Rc<Shard>, session: Arc<ZkSession>) {
+    while !shard.is_stopping() {
+        // The session reports its errors.
+        if watch_until_change(&shard, &session).await.is_err() {
+            ring::timer::sleep(PAUSE_AFTER_ERROR).await;
+        }
+    }
+}
+
+/// Responds to the challenges of this broker. Returns if its registration is removed while its session lasts.
+pub async fn respond_until_removed(zookeeper: &dyn ZooKeeperClient, me: BrokerId) {
+    let (znode, mut owner) = (ZnodePath::Broker(me), None);
+    loop {
+        let Ok((found, changed)) = zookeeper.watch(&znode).await else {
+            ring::timer::sleep(RETRY_AFTER).await;
+            continue;
+        };
+        owner = found.as_ref().map_or(owner, |it| it.owner);
+        let is_own = owner == Some(zookeeper.session());
+        match found {
+            None if is_own => return,
+            Some(found) if is_own && is_challenged(&found) => {
+                if write_again(zookeeper, me, &found).await.is_err() {
+                    ring::timer::sleep(RETRY_AFTER).await;
+                }
+            }
+            _ => changed.await,
+        }
+    }
+}
+
+async fn watch_until_change(shard: &Rc<Shard>, session: &Arc<ZkSession>) -> ZkResult<()> {
+    let (elected, election) = session.watch(&ZnodePath::Controller).await?;
+    let (znodes, membership) = session.watch_children(&ZnodePath::Brokers).await?;
+    let elected = elected.and_then(|it| ControllerZnodeContent::parse(&it.data).ok());
+    let (me, mut running) = (shard.node.broker_id, Vec::new());
+    for znode in znodes {
+        if let (ZnodePath::Broker(id), Some(controller)) = (znode, elected)
+            && id != me
+            && [id, me].contains(&controller.broker)
+        {
+            let (shard, session, (guard, dropped)) =
+                (shard.clone(), session.clone(), oneshot::<()>());
+            running.push(guard);
+            ring::spawn(async move { watch_one(&shard, &*session, id, dropped).await });
+        }
+    }
+    first_of(election, membership).await;
+    Ok(())
+}
+
+/// A removal that has begun is completed and reported, although it causes the `change` itself.
+async fn watch_one(
+    shard: &Shard,
+    zookeeper: &dyn ZooKeeperClient,
+    id: BrokerId,
+    mut change: OneshotReceiver<()>,
+) {
+    let listener = &shard.config.replication.inter_broker_listener;
+    let (mut backoff, mut connection) = (RetryBackoff::default(), None);
+    while !shard.is_stopping() {
+        let was_closed = connection.take().is_some();
+        if let Ok(Some(found)) = zookeeper.read(&ZnodePath::Broker(id)).await {
+            let registration = ZkBrokerRegistration::parse(&found.data).into_iter();
+            let mut endpoints = registration
+                .filter(|it| it.has_fast_fail_over)
+                .flat_map(|it| it.endpoints);
+            let Some(endpoint) = endpoints.find(|it| it.name == *listener) else {
+                return;
+            };
+            match (probe(&shard.node, &endpoint).await, was_closed) {
+                (Ok(open), _) => (connection, backoff) = (Some(open), RetryBackoff::default()),
+                // Its next process may have the port already, and responds only once it is registered.
+                (Err(Probe::Refused), _) | (Err(Probe::Silent), true) => {
+                    report(id, remove_unless_alive(zookeeper, id, &found).await)
+                }
+                (Err(_), _) => {}
+            }
+        }
+        let next = async {
+            ring::timer::sleep(backoff.on_failure(PAUSE_MAX)).await;
+            if let Some(connection) = &connection {
+                connection.until_closed().await;
+            }
+        };
+        if let First::A(_) = first_of(&mut change, next).await {
+            return;
+        }
+    }
+}
+
+/// Also ends its term if it is the controller. A conflict means that it runs, or that another broker was faster.
+async fn remove_unless_alive(
+    zookeeper: &dyn ZooKeeperClient,
+    id: BrokerId,
+    found: &VersionedZnode,
+) -> ZkResult<()> {
+    let mut version = found.version;
+    if !is_challenged(found) {
+        write_again(zookeeper, id, found).await?;
+        version += 1;
+    }
+    ring::timer::sleep(OVERDUE).await;
+    let znode = ZnodePath::Broker(id);
+    let mut steps = vec![
+        ZkWriteOp::Check(znode.clone(), version),
+        ZkWriteOp::Delete(znode),
+    ];
+    if let Some(epoch) = zookeeper.read(&ZnodePath::ControllerEpoch).await?
+        && let Some(controller) = zookeeper.read(&ZnodePath::Controller).await?
+        && controller.owner == found.owner
+    {
+        steps.push(ZkWriteOp::Check(ZnodePath::ControllerEpoch, epoch.version));
+        steps.push(ZkWriteOp::Delete(ZnodePath::Controller));
+    }
+    zookeeper.write(steps).await.map(drop)
+}
+
+fn report(broker: BrokerId, removed: ZkResult<()>) {
+    match removed {
+        Ok(()) => {
+            fencings(Evidence::Refused).fetch_add(1, Ordering::Relaxed);
+            tracing::warn!(
+                %broker, evidence = Evidence::Refused.name(),
+                "removed the registration of a broker whose port refuses connections, and that does not respond through ZooKeeper"
+            );
+        }
+        Err(error) if error.is_conflict() => {}
+        Err(error) => {
+            tracing::warn!(%broker, %error, "could not check a broker whose port refuses connections; retrying")
+        }
+    }
+}
+
+/// A new registration has the version 1.
+fn is_challenged(registration: &VersionedZnode) -> bool {
+    registration.version % 2 == 0
+}
+
+async fn write_again(
+    zookeeper: &dyn ZooKeeperClient,
+    id: BrokerId,
+    found: &VersionedZnode,
+) -> ZkResult<()> {
+    let step = ZkWriteOp::put(
+        ZnodePath::Broker(id),
+        found.data.clone(),
+        Some(found.version),
+    );
+    zookeeper.write(vec![step]).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use zookeeper::ZnodeCreateMode;
+    use zookeeper::in_memory::InMemoryZooKeeper;
+
+    use super::*;
+
+    #[test]
+    fn only_a_broker_that_does_not_respond_is_removed() {
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
+        runtime.block_on(async {
+            let (zookeeper, id) = (&InMemoryZooKeeper::new(), BrokerId(7));
+            let read = async |znode| zookeeper.read(&znode).await.unwrap();
+            let own = [ZnodePath::Broker(id), ZnodePath::Controller];
+            let mut steps = Vec::from(own.clone().map(|znode| ZkWriteOp::Create {
+                znode,
+                data: Vec::new(),
+                lifetime: ZnodeCreateMode::Ephemeral,
+            }));
+            steps.push(ZkWriteOp::overwrite(ZnodePath::Broker(id), Vec::new()));
+            steps.push(ZkWriteOp::put(
+                ZnodePath::ControllerEpoch,
+                b"1".into(),
+                None,
+            ));
+            zookeeper.write(steps).await.unwrap();
+            let remove = async || {
+                let found = read(ZnodePath::Broker(id)).await.unwrap();
+                remove_unless_alive(zookeeper, id, &found).await
+            };
+            let mut broker = std::pin::pin!(respond_until_removed(zookeeper, id));
+            let kept = first_of(&mut broker, remove()).await;
+            assert!(matches!(kept, First::B(Err(error)) if error.is_conflict()));
+            remove().await.unwrap();
+            for znode in own {
+                assert_eq!(read(znode).await, None);
+            }
+            broker.await;
+        });
+    }
+}

@@ -1,0 +1,76 @@
+//! Shows: which evidence fences a node before its session ends, and when Kafka's timers stay. The tests read that
+//! from the log. `long` also prints how long producers wait.
+
+mod long;
+
+use chiplog_tests::cluster::{Cluster, ClusterOptions, KraftVoterSource, Network, POLL};
+use chiplog_tests::node::Setup;
+use chiplog_tests::raw::{PRODUCE, batch, produce};
+use chiplog_tests::state::{SOON, reach_in_steps};
+
+use super::combined;
+
+#[test]
+fn a_killed_node_behind_a_proxy_waits_for_no_timer() {
+    let mut cluster = Cluster::start(ClusterOptions {
+        adapt: &|_, setup| setup.set("broker.session.timeout.ms", "600000"),
+        network: Network::Proxies,
+        ..combined(KraftVoterSource::Static)
+    });
+    cluster.create_topic("t", 3);
+    let controller = cluster.active_controller();
+    cluster[controller].kill();
+    wait_for_fencing(&cluster, controller, "refused");
+    cluster[controller].start_again();
+    cluster.wait_until_settled();
+    // A start fails if it has to wait for the session.
+    for id in [controller, cluster.active_controller()] {
+        cluster[id].kill();
+        cluster[id].start_again();
+        cluster.wait_until_settled();
+    }
+    assert!(output(&cluster).contains(&format!(
+        "the leader {controller} of the metadata quorum refuses"
+    )));
+}
+
+#[test]
+fn silence_fences_only_a_node_whose_producers_wait_for_followers() {
+    let cluster = start(|_, setup| setup);
+    cluster.create_topic_on("t", &[1, 2, 3], 2);
+    cluster[1]
+        .connect()
+        .ask(PRODUCE, 7, &produce("t", 1, &batch(&[b"x"])));
+    for (id, evidence) in [(2, "silent"), (1, "session_expired")] {
+        cluster.pause(id, || wait_for_fencing(&cluster, id, evidence));
+        cluster.wait_until_settled();
+    }
+}
+
+/// Three combined nodes with the default timeouts.
+fn start(adapt: impl Fn(i32, Setup) -> Setup) -> Cluster {
+    Cluster::start(ClusterOptions {
+        adapt: &|id, setup| adapt(id, with_default_timeouts(setup)),
+        ..combined(KraftVoterSource::Static)
+    })
+}
+
+fn with_default_timeouts(setup: Setup) -> Setup {
+    let keys = [
+        "zookeeper.session.timeout.ms",
+        "broker.heartbeat.interval.ms",
+        "replica.lag.time.max.ms",
+    ];
+    keys.into_iter().fold(setup, Setup::without)
+}
+
+fn wait_for_fencing(cluster: &Cluster, id: i32, evidence: &str) {
+    let line = format!("broker={id} evidence={evidence:?}");
+    reach_in_steps(POLL, &line, SOON, || {
+        output(cluster).contains(&line).then_some(())
+    });
+}
+
+fn output(cluster: &Cluster) -> String {
+    cluster.brokers().map(|it| it.output()).collect()
+}

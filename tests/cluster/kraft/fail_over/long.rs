@@ -1,0 +1,187 @@
+//! The longest wait of a producer while each node in turn fails, which is printed and not checked, and the nodes to
+//! which Kafka's timers apply. `CHIPLOG_EVENTS` is the number of failures of each kind.
+
+use std::io::{BufRead, BufReader};
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use chiplog_tests::cluster::{BrokerKind, KraftQuorumOptions, MetadataService};
+use chiplog_tests::java::Program;
+use rdkafka::producer::{BaseRecord, DeliveryResult, ProducerContext, ThreadedProducer};
+use rdkafka::{ClientConfig, ClientContext, Message};
+use rustix::process::Signal;
+
+use super::*;
+
+const PARTITIONS: usize = 30;
+const BETWEEN_RECORDS: Duration = Duration::from_millis(20);
+/// A frozen node keeps its connections, so only such a client leaves it in time.
+const SHORT_TIMEOUTS: &[(&str, &str)] = &[
+    ("socket.timeout.ms", "1000"),
+    ("request.timeout.ms", "1000"),
+    ("socket.connection.setup.timeout.ms", "1000"),
+    ("topic.metadata.refresh.interval.ms", "200"),
+    ("metadata.max.age.ms", "900000"),
+];
+
+#[test]
+fn a_node_without_the_setting_keeps_the_timers() {
+    let mut cluster = start(|id, setup| match id {
+        1 => setup.older().set("chiplog.fast.failover", "false"),
+        _ => setup,
+    });
+    cluster[1].kill();
+    cluster.wait_until_gone(1);
+    wait_for_fencing(&cluster, 1, "session_expired");
+    assert!(!output(&cluster).contains("refuses connections"));
+    cluster[1].start_again();
+    cluster.wait_until_settled();
+}
+
+#[test]
+fn a_restarted_broker_needs_no_witness() {
+    let quorum = KraftQuorumOptions {
+        kinds: vec![BrokerKind::Chiplog],
+        properties: "broker.session.timeout.ms=600000\n".into(),
+        ..Default::default()
+    };
+    let mut cluster = Cluster::start(crate::kraft::under(
+        quorum,
+        BrokerKind::Chiplog.with_ids([1]),
+    ));
+    cluster[1].kill();
+    cluster[1].start_again();
+    cluster.quorum()[cluster.active_controller()].wait_for_line(&["evidence=\"restarted\""]);
+}
+
+#[test]
+fn waits_of_librdkafka() {
+    let mut cluster = start_selected(PARTITIONS);
+    for (name, signal, settings) in [
+        ("SIGKILL", Signal::KILL, &[][..]),
+        ("SIGSTOP", Signal::STOP, SHORT_TIMEOUTS),
+        ("SIGTERM", Signal::TERM, &[]),
+    ] {
+        let (mut config, waits) = (ClientConfig::new(), Waits::of(PARTITIONS));
+        config.extend(settings.iter().map(|it| (it.0.into(), it.1.into())));
+        config.set("bootstrap.servers", cluster.bootstrap());
+        let producer: ThreadedProducer<_> = config.create_with_context(waits.clone()).unwrap();
+        thread::scope(|scope| {
+            let events = scope.spawn(|| measure(name, &mut cluster, signal, &waits));
+            reach_in_steps(BETWEEN_RECORDS, "the events end", Duration::MAX, || {
+                for partition in 0..PARTITIONS as i32 {
+                    let record =
+                        BaseRecord::<(), _, _>::with_opaque_to("t", Box::new(Instant::now()));
+                    producer
+                        .send(record.partition(partition).payload("x"))
+                        .unwrap();
+                }
+                events.is_finished().then_some(())
+            });
+        });
+    }
+}
+
+#[test]
+fn waits_of_transactions_with_many_partitions() {
+    let (mut cluster, waits) = (start_selected(3000), Waits::of(1));
+    let mut writer = Program::of_kafka_4("TransactionTimes", &[&cluster.bootstrap(), "t"]);
+    let (lines, of_writer) = (BufReader::new(writer.output()).lines(), waits.clone());
+    thread::spawn(move || {
+        for ms in lines.map_while(Result::ok) {
+            of_writer.add(
+                0,
+                Instant::now() - Duration::from_millis(ms.parse().unwrap()),
+            );
+        }
+    });
+    measure("SIGKILL", &mut cluster, Signal::KILL, &waits);
+}
+
+/// With `CHIPLOG_TEST_TARGET=kafka` the nodes are Kafka 4.
+fn start_selected(partitions: usize) -> Cluster {
+    let cluster = Cluster::start(ClusterOptions {
+        adapt: &|_, setup| with_default_timeouts(setup),
+        metadata: MetadataService::Kraft(KraftQuorumOptions {
+            properties: String::new(),
+            ..KraftQuorumOptions::combined_of_kafka_4()
+        }),
+        ..ClusterOptions::replicated([BrokerKind::selected(); 3])
+    });
+    cluster.create_topic("t", partitions as i32);
+    cluster.wait_until_settled();
+    cluster
+}
+
+fn measure(name: &str, cluster: &mut Cluster, signal: Signal, waits: &Waits) {
+    let events = std::env::var("CHIPLOG_EVENTS").map_or(3, |it| it.parse().unwrap());
+    let mut all = Vec::new();
+    for id in (1..=3).cycle().take(events) {
+        waits.longest_until(Instant::now() + Duration::from_secs(1));
+        let (controller, began) = (cluster.active_controller(), Instant::now());
+        match signal {
+            Signal::STOP => cluster[id].pause(),
+            Signal::KILL => cluster[id].kill(),
+            _ => _ = cluster[id].stop_by(signal),
+        }
+        // A node that returns within its session was suspected falsely, and later suspicions would back off.
+        let absence = Duration::from_secs(if signal == Signal::STOP { 9 } else { 1 });
+        let longest = waits.longest_until(Instant::now().max(began + absence));
+        println!("{name} for node {id}, controller {controller}: {longest:.2?}");
+        all.push(longest);
+        match signal {
+            Signal::STOP => cluster[id].signal(Signal::CONT),
+            _ => cluster[id].start_again(),
+        }
+        cluster.wait_until_settled();
+    }
+    all.sort();
+    println!(
+        "{name}: median {:.2?}, from {:.2?} to {:.2?}",
+        all[events / 2],
+        all[0],
+        all[events - 1]
+    );
+}
+
+/// For each partition, when its newest acknowledged record was sent; and the longest wait.
+#[derive(Clone)]
+struct Waits(Arc<Mutex<(Vec<Instant>, Duration)>>);
+
+impl Waits {
+    fn of(partitions: usize) -> Self {
+        Self(Arc::new(Mutex::new((
+            vec![Instant::now(); partitions],
+            Duration::ZERO,
+        ))))
+    }
+
+    fn add(&self, partition: usize, sent_at: Instant) {
+        let (newest, longest) = &mut *self.0.lock().unwrap();
+        (newest[partition], *longest) = (sent_at, sent_at.elapsed().max(*longest));
+    }
+
+    /// Waits until each partition has acknowledged a later record. Returns the longest wait since the last call.
+    fn longest_until(&self, time: Instant) -> Duration {
+        reach_in_steps(POLL, "all partitions take records", 3 * SOON, || {
+            let (newest, longest) = &mut *self.0.lock().unwrap();
+            newest
+                .iter()
+                .all(|it| *it > time)
+                .then(|| std::mem::take(longest))
+        })
+    }
+}
+
+impl ClientContext for Waits {}
+
+impl ProducerContext for Waits {
+    type DeliveryOpaque = Box<Instant>;
+
+    fn delivery(&self, result: &DeliveryResult<'_>, sent_at: Box<Instant>) {
+        if let Ok(record) = result {
+            self.add(record.partition() as usize, *sent_at);
+        }
+    }
+}

@@ -1,0 +1,29 @@
+import java.util.Map;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.serialization.StringSerializer;
+
+/**
+ * Commits transactions until it is killed: BOOTSTRAP TOPIC. Each has a record for each of the next 30 partitions. Prints
+ * the milliseconds from its beginning to its commit.
+ */
+public final class TransactionTimes {
+    private TransactionTimes() {}
+
+    public static void main(String[] words) {
+        Map<String, Object> settings = Map.of("bootstrap.servers", words[0], "transactional.id", "times");
+        try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+            producer.initTransactions();
+            int partitions = producer.partitionsFor(words[1]).size();
+            for (int next = 0; ; ) {
+                long began = System.nanoTime();
+                producer.beginTransaction();
+                for (int record = 0; record < 30; record++) {
+                    producer.send(new ProducerRecord<>(words[1], next++ % partitions, null, "x"));
+                }
+                producer.commitTransaction();
+                System.out.print((System.nanoTime() - began) / 1_000_000 + "\n");
+            }
+        }
+    }
+}
