@@ -16,6 +16,8 @@ use super::{CHIPLOG, CONTROLLER, kafka_in_full_check, member, pair, registration
 #[test]
 fn a_broker_that_was_killed_can_be_started_again_at_once() {
     let mut cluster = Cluster::start(pair(kafka_in_full_check()));
+    cluster[CHIPLOG].stop();
+    cluster[CHIPLOG].start_again_with("chiplog.fast.failover", "false");
     let first = registration(&cluster).expect("the broker is registered");
     cluster[CHIPLOG].kill();
     assert_eq!(registration(&cluster).as_ref(), Some(&first));

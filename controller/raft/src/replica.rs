@@ -68,6 +68,9 @@ pub struct RaftReplicaSettings {
     pub election_backoff_max: Duration,
     /// `controller.quorum.fetch.timeout.ms`.
     pub fetch_timeout: Duration,
+    /// With the fast fail-over, how often a leader expects a fetch of each voter. A leader whose proxy refuses the voters
+    /// is replaced, and must find that out before the new controller misses the heartbeats of its broker.
+    pub contact_interval: Option<Duration>,
     /// The seed of the random time-outs.
     pub seed: u64,
 }
@@ -377,6 +380,14 @@ impl RaftReplica {
 
     fn is_voter(&self, replica: RaftReplicaKey) -> bool {
         self.voters.iter().any(|voter| voter.key.matches(replica))
+    }
+
+    /// The longest wait of a voter's fetch, and the pause between two BeginQuorumEpoch to one that does not fetch.
+    fn contact_interval(&self) -> Duration {
+        let longest = self.settings.fetch_timeout / 2;
+        self.settings
+            .contact_interval
+            .map_or(longest, |it| it.min(longest))
     }
 
     fn majority(&self) -> usize {

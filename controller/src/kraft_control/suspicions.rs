@@ -42,6 +42,8 @@ pub struct SessionSettings {
 pub struct Suspicions {
     settings: SessionSettings,
     contacts: BTreeMap<BrokerId, Contact>,
+    /// How often the next process of a broker has asked to register since that broker was last heard.
+    registrations: BTreeMap<BrokerId, u32>,
 }
 
 #[derive(Clone, Debug)]
@@ -52,8 +54,6 @@ struct Contact {
     steady_since: Instant,
     was_fenced: bool,
     probes: Vec<ChiplogProbe>,
-    /// The attempts of its next process since `heard_at`.
-    registrations: u32,
     /// How often it was fenced although its session would have lasted, and when last.
     false_suspicions: (u32, Instant),
 }
@@ -71,6 +71,7 @@ impl Suspicions {
         Self {
             settings,
             contacts: BTreeMap::new(),
+            registrations: BTreeMap::new(),
         }
     }
 
@@ -88,7 +89,8 @@ impl Suspicions {
             contact.false_suspicions = (contact.recent_false_suspicions(now) + 1, now);
         }
         contact.heard_at += gap;
-        (contact.was_fenced, contact.registrations) = (broker.fenced, 0);
+        contact.was_fenced = broker.fenced;
+        self.registrations.remove(&broker.id);
     }
 
     /// Takes the probes in a heartbeat that has just arrived.
@@ -100,9 +102,7 @@ impl Suspicions {
 
     /// Another process with the broker's directories and addresses asks to register.
     pub(super) fn on_restart(&mut self, broker: BrokerId) {
-        self.contacts
-            .entry(broker)
-            .and_modify(|it| it.registrations += 1);
+        *self.registrations.entry(broker).or_default() += 1;
     }
 
     /// The brokers that the sender of a heartbeat is to probe.
@@ -120,7 +120,7 @@ impl Suspicions {
     pub fn evidence(&self, image: &MetadataImage, now: Instant) -> Vec<(BrokerId, Evidence)> {
         let (suspects, mut found) = (Vec::from_iter(self.suspects(image, now)), Vec::new());
         for suspect in &suspects {
-            match self.judge(suspect, suspects.len(), image, now) {
+            match self.judge(suspect, &suspects, image, now) {
                 Verdict::Fence(evidence) => found.push((suspect.id, evidence)),
                 Verdict::Keep => {}
                 Verdict::Open => return Vec::new(),
@@ -132,7 +132,7 @@ impl Suspicions {
     fn judge(
         &self,
         suspect: &RegisteredBroker,
-        suspects: usize,
+        suspects: &[&RegisteredBroker],
         image: &MetadataImage,
         now: Instant,
     ) -> Verdict {
@@ -153,17 +153,28 @@ impl Suspicions {
         let repeats = contact.map_or(0, |it| it.recent_false_suspicions(now).saturating_sub(1));
         let backoff = BACKOFF_STEP * repeats;
         let counts_silence = self.allowed(suspect) == EarlyFencing::IfEndedOrSilent;
-        if contact.is_some_and(|it| it.registrations >= REGISTRATIONS_MIN) {
+        // A node that has restarted cannot probe yet, but shows that the controller's node is not alone.
+        let is_alone = nodes == 1 && !suspects.iter().any(|it| self.has_restarted(it));
+        let has_witness = self.witnesses(image, now).next().is_some();
+        // If a probe is silent, the broker may only be paused, and the other process may run on a copy.
+        if all_refused && self.has_restarted(suspect) {
             Verdict::Fence(Evidence::Restarted)
-        } else if nodes > 1 && all_refused && failing >= backoff {
+        } else if has_witness && !is_alone && all_refused && failing >= backoff {
             Verdict::Fence(Evidence::Refused)
         } else if nodes == 1 || failing < SILENCE {
             Verdict::Open
-        } else if nodes > suspects && counts_silence && failing >= SILENCE + backoff {
+        } else if nodes > suspects.len() && counts_silence && failing >= SILENCE + backoff {
             Verdict::Fence(Evidence::Silent)
         } else {
             Verdict::Keep
         }
+    }
+
+    fn has_restarted(&self, broker: &RegisteredBroker) -> bool {
+        let least = self.contact(broker).map_or(1, |_| REGISTRATIONS_MIN);
+        self.registrations
+            .get(&broker.id)
+            .is_some_and(|it| *it >= least)
     }
 
     fn suspects<'a>(
@@ -210,7 +221,6 @@ impl Contact {
             steady_since: now,
             was_fenced: broker.fenced,
             probes: Vec::new(),
-            registrations: 0,
             false_suspicions: (0, now),
         }
     }

@@ -214,9 +214,6 @@ impl<'a> ApiVersionsResponse<'a> {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
-        if version < 3 && self.chiplog_fast_failover {
-            e.not_in_version("chiplog_fast_failover", version);
-        }
         if e.is_flexible() {
             let mut tags = e.begin_tags();
             if !self.supported_features.is_empty() {
@@ -266,9 +263,6 @@ impl<'a> ApiVersionsResponse<'a> {
     pub fn end_api_keys(&self, e: &mut WireEncoder, version: i16) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
-        }
-        if version < 3 && self.chiplog_fast_failover {
-            e.not_in_version("chiplog_fast_failover", version);
         }
         if e.is_flexible() {
             let mut tags = e.begin_tags();

@@ -22,7 +22,7 @@ use node::state::fail_over::fencings;
 use protocol::ids::BrokerId;
 use ring::event::{First, OneshotReceiver, first_of, oneshot};
 use zookeeper::session::ZkSession;
-use zookeeper::{RETRY_AFTER, VersionedZnode, ZkResult, ZkWriteOp, ZooKeeperClient};
+use zookeeper::{RETRY_AFTER, VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, ZooKeeperClient};
 
 use super::PAUSE_AFTER_ERROR;
 
@@ -39,8 +39,12 @@ pub async fn watch_forever(shard: Rc<Shard>, session: Arc<ZkSession>) {
 }
 
 /// Responds to the challenges of this broker. Returns if its registration is removed while its session lasts.
-pub async fn respond_until_removed(zookeeper: &dyn ZooKeeperClient, me: BrokerId) {
-    let (znode, mut owner) = (ZnodePath::Broker(me), None);
+pub async fn respond_until_removed(
+    zookeeper: &dyn ZooKeeperClient,
+    me: BrokerId,
+    registered_in: ZkSessionId,
+) {
+    let (znode, mut owner) = (ZnodePath::Broker(me), Some(registered_in));
     loop {
         let Ok((found, changed)) = zookeeper.watch(&znode).await else {
             ring::timer::sleep(RETRY_AFTER).await;
@@ -124,8 +128,13 @@ async fn watch_one(
 async fn remove_unless_alive(
     zookeeper: &dyn ZooKeeperClient,
     id: BrokerId,
-    found: &VersionedZnode,
-) -> ZkResult<()> {
+    probed: &VersionedZnode,
+) -> ZkResult<bool> {
+    // The next process may have registered during the probe, with the same version.
+    let found = zookeeper.read(&ZnodePath::Broker(id)).await?;
+    let Some(found) = &found.filter(|it| it.created_by == probed.created_by) else {
+        return Ok(false);
+    };
     let mut version = found.version;
     if !is_challenged(found) {
         write_again(zookeeper, id, found).await?;
@@ -144,12 +153,13 @@ async fn remove_unless_alive(
         steps.push(ZkWriteOp::Check(ZnodePath::ControllerEpoch, epoch.version));
         steps.push(ZkWriteOp::Delete(ZnodePath::Controller));
     }
-    zookeeper.write(steps).await.map(drop)
+    zookeeper.write(steps).await.map(|_| true)
 }
 
-fn report(broker: BrokerId, removed: ZkResult<()>) {
+fn report(broker: BrokerId, removed: ZkResult<bool>) {
     match removed {
-        Ok(()) => {
+        Ok(false) => {}
+        Ok(true) => {
             fencings(Evidence::Refused).fetch_add(1, Ordering::Relaxed);
             tracing::warn!(
                 %broker, evidence = Evidence::Refused.name(),
@@ -211,10 +221,14 @@ mod tests {
                 let found = read(ZnodePath::Broker(id)).await.unwrap();
                 remove_unless_alive(zookeeper, id, &found).await
             };
-            let mut broker = std::pin::pin!(respond_until_removed(zookeeper, id));
+            let mut broker =
+                std::pin::pin!(respond_until_removed(zookeeper, id, zookeeper.session()));
             let kept = first_of(&mut broker, remove()).await;
             assert!(matches!(kept, First::B(Err(error)) if error.is_conflict()));
-            remove().await.unwrap();
+            let mut former = read(ZnodePath::Broker(id)).await.unwrap();
+            former.created_by -= 1;
+            assert!(!remove_unless_alive(zookeeper, id, &former).await.unwrap());
+            assert!(remove().await.unwrap());
             for znode in own {
                 assert_eq!(read(znode).await, None);
             }

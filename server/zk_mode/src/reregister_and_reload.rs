@@ -79,7 +79,11 @@ pub async fn watch_cluster(shard: Rc<Shard>, joined: OwnZkSessionAndRegistration
             shard.clone(),
             watcher.session.clone(),
         ));
-        ring::spawn(watcher.clone().replace_removed(shard.clone()));
+        ring::spawn(
+            watcher
+                .clone()
+                .replace_removed(shard.clone(), registered_in),
+        );
     }
     let of_ids = watcher.clone();
     ring::spawn(async move { follow_producer_ids(of_ids.reader()).await });
@@ -136,8 +140,9 @@ impl ZkReregisterAndReloadTask {
     }
 
     /// Registers again if another broker has taken this one for ended. That happens once: the new registration forbids it.
-    async fn replace_removed(self: Rc<Self>, shard: Rc<Shard>) {
-        ended_brokers::respond_until_removed(&*self.session, shard.node.broker_id).await;
+    async fn replace_removed(self: Rc<Self>, shard: Rc<Shard>, registered_in: ZkSessionId) {
+        ended_brokers::respond_until_removed(&*self.session, shard.node.broker_id, registered_in)
+            .await;
         self.was_removed.set(true);
         let is_leaving = || shard.is_stopping() || shard.node.is_leaving();
         if !is_leaving() {

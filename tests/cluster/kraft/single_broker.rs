@@ -22,7 +22,11 @@ fn a_fenced_broker_names_itself_in_metadata_if_there_is_no_other() {
         ..KraftQuorumOptions::three_of_chiplog(KraftRoles::Separate, KraftVoterSource::Static)
     };
     let cluster = Cluster::start(ClusterOptions {
-        adapt: &|_, setup| setup.set("broker.heartbeat.interval.ms", "6000"),
+        adapt: &|_, setup| {
+            setup
+                .set("broker.heartbeat.interval.ms", "6000")
+                .set("chiplog.fast.failover", "false")
+        },
         ..super::under(quorum, BrokerKind::Chiplog.with_ids([BROKER]))
     });
     cluster.wait_until_says(BROKER, "the broker is fenced", |it| {

@@ -67,7 +67,9 @@ fn all_markers_of_a_producer_have_one_result() {
 fn a_coordinator_logs_a_marker_that_waits_for_its_leader() {
     let mut cluster = crate::start([BrokerKind::Chiplog; 3], |_, setup| {
         // Broker 3 remains the leader after it was killed.
-        setup.set("zookeeper.session.timeout.ms", "18000")
+        setup
+            .set("zookeeper.session.timeout.ms", "18000")
+            .set("chiplog.fast.failover", "false")
     });
     cluster.create_topic_on("__transaction_state", &[1], 1);
     cluster.create_topic_on("t", &[3], 1);

@@ -311,7 +311,7 @@ impl RaftReplica {
                 self.on_vote(voter, head.is_vote_granted)
             }
             RaftRole::Resigned(_, unaware) => unaware.retain(|id| *id != voter),
-            RaftRole::Leader(_) => self.pause(lane, self.settings.fetch_timeout / 2),
+            RaftRole::Leader(_) => self.pause(lane, self.contact_interval()),
             RaftRole::Unattached | RaftRole::Follower(_) => {}
         }
     }

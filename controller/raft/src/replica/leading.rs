@@ -245,7 +245,7 @@ impl RaftReplica {
 
     pub(super) fn poll_leader(&mut self) {
         self.serve_waiting_fetches();
-        let interval = self.settings.fetch_timeout / 2;
+        let interval = (self.contact_interval() * 3 / 2).min(self.settings.fetch_timeout / 2);
         for (voter, endpoint) in self.other_voters() {
             let progress = self.leader_state().and_then(|it| it.progress_of(voter));
             let lane = RaftRequestLane::Voter(voter.id);

@@ -57,7 +57,11 @@ impl RaftReplica {
                 match self.instead_of_records(from) {
                     Some(body) => Ok(body),
                     None => {
-                        let deadline = self.now + wait_max.min(self.settings.fetch_timeout / 2);
+                        let limit = match self.is_voter(replica) {
+                            true => self.contact_interval(),
+                            false => self.settings.fetch_timeout / 2,
+                        };
+                        let deadline = self.now + wait_max.min(limit);
                         return self.on_valid_fetch(token, request, from.offset, deadline);
                     }
                 }

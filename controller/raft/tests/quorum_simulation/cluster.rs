@@ -58,6 +58,10 @@ impl SimulatedRaftCluster {
     /// The nodes start when the time begins to run.
     pub fn new(seed: u64, kind: SimulatedQuorumKind, voters: usize, controllers: usize) -> Self {
         let mut nodes: Vec<_> = (0..=controllers).map(SimulatedRaftNode::new).collect();
+        let has_fast_fail_over = seed % 4 >= 2;
+        for node in &mut nodes {
+            node.contact_interval = has_fast_fail_over.then_some(Duration::from_millis(100));
+        }
         let entries: Vec<_> = nodes[..voters]
             .iter()
             .map(SimulatedRaftNode::entry)
@@ -79,7 +83,7 @@ impl SimulatedRaftCluster {
             controllers,
             nodes,
             network: SimulatedRaftNetwork {
-                has_fast_fail_over: seed % 4 >= 2,
+                has_fast_fail_over,
                 ..Default::default()
             },
             history: RaftQuorumHistory::default(),

@@ -38,6 +38,8 @@ pub struct SimulatedRaftNetwork {
     pub events: BTreeMap<(u64, u64), SimulatedRaftEvent>,
     /// Nothing arrives from the first node at the second.
     pub cuts: BTreeSet<(usize, usize)>,
+    /// The proxy in front of this node refuses, while the node's own connections work.
+    pub failed_proxy: Option<usize>,
     /// No request of this API arrives.
     pub blocked: Option<ApiKey>,
     /// The share of the messages that is lost. As many are late, and as many are doubled.
@@ -107,7 +109,7 @@ impl SimulatedRaftCluster {
             [from, to].map(|it| self.nodes[it].release) == [SimulatedRelease::Chiplog; 2];
         let refuses = match self.is_cut(from, to) {
             true => to.is_multiple_of(2),
-            false => self.nodes[to].process.is_none(),
+            false => self.nodes[to].process.is_none() || self.network.failed_proxy == Some(to),
         };
         self.network.has_fast_fail_over && are_chiplog && refuses
     }

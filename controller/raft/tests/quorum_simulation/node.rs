@@ -57,6 +57,7 @@ pub struct SimulatedRaftProcess {
 
 pub struct SimulatedRaftNode {
     pub key: RaftReplicaKey,
+    pub contact_interval: Option<Duration>,
     pub release: SimulatedRelease,
     /// The host that it advertises from its next start on. Any host reaches it: the port is its index.
     pub host: &'static str,
@@ -77,6 +78,7 @@ impl SimulatedRaftNode {
                 id: BrokerId(index as i32),
                 directory: Uuid([index as u8 + 1; 16]),
             },
+            contact_interval: None,
             release: SimulatedRelease::Chiplog,
             host: "first",
             disk: SimulatedQuorumDisk::default(),
@@ -143,6 +145,7 @@ impl SimulatedRaftNode {
                 election_timeout: Duration::from_secs(1),
                 election_backoff_max: Duration::from_secs(1),
                 fetch_timeout: Duration::from_secs(2),
+                contact_interval: self.contact_interval,
                 seed,
             };
             process.replica = RaftReplica::new(settings, state, log, now);

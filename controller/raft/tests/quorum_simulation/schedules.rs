@@ -94,6 +94,21 @@ fn a_leader_that_refuses_one_voter_stays() {
     assert_eq!((cluster.converge(), cluster.replica(0).epoch()), (0, epoch));
 }
 
+/// Otherwise the new controller would fence its broker, which has 250 ms for its first heartbeat.
+#[test]
+fn a_leader_whose_proxy_fails_soon_follows_its_successor() {
+    for seed in (2..80).step_by(4) {
+        let mut cluster = SimulatedRaftCluster::new(seed, Static, 3, 3);
+        let former = cluster.converge();
+        cluster.run_for(seed);
+        cluster.network.failed_proxy = Some(former);
+        cluster.await_leader_among(&[(former + 1) % 3, (former + 2) % 3]);
+        cluster.run_for(200);
+        let followed = cluster.replica(former).leader().map(|it| it.id.0 as usize);
+        assert_eq!(followed, cluster.leader(), "seed {seed}");
+    }
+}
+
 /// Figure 8 of the Raft paper.
 #[test]
 fn a_record_of_an_earlier_epoch_on_a_majority_is_not_committed() {

@@ -155,16 +155,22 @@ fn repeated_false_suspicions_back_off() {
 }
 
 #[test]
-fn a_restart_needs_no_witness_but_replaces_no_process_that_runs() {
-    for (absent, expected) in [(&[1, 2, 3][..], Some(vec![1, 2, 3])), (&[], None)] {
+fn a_restart_needs_no_witness_but_replaces_no_process_that_may_run() {
+    for (absent, restarted, probe, is_fenced) in [
+        (&[0, 1, 2, 3][..], &[0, 1, 2, 3][..], Silent, true),
+        (&[1, 2, 3], &[1], Refused, true),
+        (&[0, 1, 2, 3], &[1], Refused, false),
+        (&[1], &[1], Silent, false),
+        (&[], &[1], Refused, false),
+    ] {
         let mut cluster = Cluster::new(IfEnded);
-        let fenced = (0..8).find_map(|_| {
-            for id in 1..4 {
-                let refused = cluster.controller.register(&registration_of(id, 2));
+        let fenced = (0..20).find_map(|_| {
+            for id in restarted {
+                let refused = cluster.controller.register(&registration_of(*id, 2));
                 assert_eq!(refused, Err(ErrorCode::DuplicateBrokerRegistration));
             }
-            cluster.run(200, absent, |_, _| Silent)
+            cluster.run(200, absent, |_, _| probe)
         });
-        assert_eq!(fenced.map(|it| it.1), expected);
+        assert_eq!(fenced.map(|it| it.1), is_fenced.then(|| absent.to_vec()));
     }
 }

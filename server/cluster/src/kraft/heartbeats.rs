@@ -171,7 +171,7 @@ async fn wait_for_next(
         let is_changed = || KraftHeartbeatUrgentState::of(connection) != *state;
         let changed = status.wait_until(|_| is_changed().then_some(()));
         let full = first_of(changed, ring::timer::sleep_until(due));
-        if connection.watcher.is_none() {
+        if status.fail_over.watcher().is_none() {
             full.await;
             return;
         }
@@ -208,7 +208,7 @@ async fn send(
     state: &KraftHeartbeatUrgentState,
     kind: Kind,
 ) -> Result<BrokerHeartbeatResponse, ControllerRequestError> {
-    let (status, watcher) = (connection.status, connection.watcher);
+    let status = connection.status;
     let sent = connection.send_request(ApiKey::BrokerHeartbeat, |encoder, version| {
         let request = BrokerHeartbeatRequest {
             broker_id: status.broker_id.0,
@@ -233,9 +233,9 @@ async fn send(
     });
     // The next controller will ask about the broker in the process of this one.
     let suspect_controller = || {
-        watcher
-            .into_iter()
-            .for_each(|id| status.fail_over.add_suspect(id))
+        if let Some(id) = status.fail_over.watcher() {
+            status.fail_over.add_suspect(id);
+        }
     };
     let mut sent = pin!(sent);
     let received = match ring::timer::timeout(OVERDUE, &mut sent).await {

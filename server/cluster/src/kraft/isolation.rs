@@ -11,6 +11,7 @@ use std::time::Duration;
 use broker::outbound::connection::{BrokerConnection, BrokerConnectionError, connect};
 use broker::outbound::endpoint::endpoint_of;
 use broker::shard::Shard;
+use controller::fail_over::EarlyFencing;
 use controller::image::AdvertisedEndpoint;
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::ApiKey;
@@ -35,7 +36,18 @@ pub async fn watch_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
     let Some(session) = shard.config.kraft.as_ref().map(|it| it.session_timeout) else {
         return;
     };
-    let has_expired = || status.since_last_heartbeat() > Some(session);
+    let has_expired = || {
+        let allowed = shard
+            .image()
+            .broker(status.broker_id)
+            .map(|it| it.early_fencing);
+        // Asking the others takes as long as their probes of this broker.
+        let silence = match allowed {
+            Some(EarlyFencing::IfEndedOrSilent) if status.fail_over.watcher().is_some() => INTERVAL,
+            _ => session,
+        };
+        status.since_last_heartbeat() > Some(silence)
+    };
     while !shard.is_stopping() {
         ring::timer::sleep(INTERVAL).await;
         let cause = match has_expired() {

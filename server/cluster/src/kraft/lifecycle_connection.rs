@@ -8,7 +8,6 @@ use config::KraftBrokerSettings;
 use controller::fail_over::EarlyFencing;
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::ApiKey;
-use protocol::ids::BrokerId;
 use protocol::wire::{EncodeError, WireEncoder};
 
 use crate::inter_broker::controller_client::ControllerRequestError;
@@ -19,8 +18,6 @@ pub(super) struct KraftLifecycleConnection<'a> {
     pub status: &'a KraftBrokerStatus,
     pub settings: &'a KraftBrokerSettings,
     open: Option<KraftControllerConnection>,
-    /// The controller of the last response, if it and this broker have the fast fail-over.
-    pub watcher: Option<BrokerId>,
 }
 
 impl<'a> KraftLifecycleConnection<'a> {
@@ -29,7 +26,6 @@ impl<'a> KraftLifecycleConnection<'a> {
             status,
             settings,
             open: None,
-            watcher: None,
         }
     }
 
@@ -55,7 +51,7 @@ impl<'a> KraftLifecycleConnection<'a> {
         let response = sent.await?;
         let is_watched = self.settings.early_fencing != EarlyFencing::Never
             && open.versions().has_fast_fail_over();
-        self.watcher = is_watched.then(|| open.controller_id());
+        (status.fail_over).set_watcher(is_watched.then(|| open.controller_id()));
         self.open = Some(open);
         Ok(response)
     }

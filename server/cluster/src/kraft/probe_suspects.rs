@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use broker::outbound::endpoint::endpoint_of;
 use broker::outbound::probe::probe;
 use broker::shard::Shard;
-use controller::fail_over::{BRIEF_HEARTBEAT_INTERVAL, EarlyFencing, Probe};
+use controller::fail_over::{BRIEF_HEARTBEAT_INTERVAL, Probe};
 use node::state::fail_over::{FailOver, Finding, Findings};
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::ids::BrokerId;
@@ -25,27 +25,24 @@ pub async fn probe_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
 }
 
 async fn probe_one(shard: &Shard, suspect: BrokerId, state: &FailOver, findings: &Weak<Findings>) {
-    let registered = shard.image().broker(suspect).cloned();
-    let registered = registered
-        .filter(|it| it.early_fencing != EarlyFencing::Never && it.id != shard.node.broker_id);
-    let Some((registered, endpoint)) = registered.zip(endpoint_of(shard, suspect)) else {
-        return;
-    };
-    let began = Instant::now();
-    let mut found = Finding {
-        epoch: registered.epoch,
-        outcome: Probe::Silent,
-        failing_since: began,
-    };
-    while state.record(findings, found) {
-        if found.outcome == Probe::Responds {
-            found.failing_since = Instant::now();
+    let (began, mut last) = (Instant::now(), None::<Finding>);
+    while findings.strong_count() > 0 && suspect != shard.node.broker_id {
+        // This broker's image may be older than the controller's.
+        let epoch = shard.image().broker(suspect).map(|it| it.epoch);
+        if let Some((epoch, endpoint)) = epoch.zip(endpoint_of(shard, suspect)) {
+            let failing = last.filter(|it| it.epoch == epoch && it.outcome != Probe::Responds);
+            let mut found = failing.unwrap_or(Finding {
+                epoch,
+                outcome: Probe::Silent,
+                failing_since: Instant::now(),
+            });
+            if last.is_none() {
+                state.record(findings, found);
+            }
+            let failure = probe(&shard.node, &endpoint).await.err();
+            found.outcome = failure.unwrap_or(Probe::Responds);
+            state.record(findings, *last.insert(found));
         }
-        found.outcome = probe(&shard.node, &endpoint)
-            .await
-            .err()
-            .unwrap_or(Probe::Responds);
-        state.record(findings, found);
         ring::timer::sleep((began.elapsed() / 8).clamp(BRIEF_HEARTBEAT_INTERVAL, PAUSE_MAX)).await;
     }
 }

@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use controller::MetadataImage;
+use controller::fail_over::BRIEF_HEARTBEAT_INTERVAL;
 use engine::log::Log;
 use engine::metadata_log_files::voter_checkpoint::KraftVoterCheckpoint;
 use protocol::ids::{LeaderEpoch, Offset, Uuid};
@@ -102,6 +103,9 @@ impl KraftVoter {
             election_timeout: own.election_timeout,
             election_backoff_max: own.election_backoff_max,
             fetch_timeout: own.fetch_timeout,
+            contact_interval: status
+                .has_fast_fail_over()
+                .then_some(BRIEF_HEARTBEAT_INTERVAL),
             seed: random_u64(),
         };
         let doubt = log_doubt::at_start(&directory, &quorum_state, &summary)?;

@@ -27,6 +27,7 @@ pub fn fencings(evidence: Evidence) -> &'static AtomicU64 {
 pub struct FailOver {
     /// `None` until the metadata shard has taken the suspect.
     suspects: Mutex<BTreeMap<BrokerId, Option<Arc<Findings>>>>,
+    watcher: Mutex<Option<BrokerId>>,
     has_new_outcome: AtomicBool,
     has_early_acks: AtomicBool,
     early_acks_at: Mutex<Option<Instant>>,
@@ -66,6 +67,15 @@ impl FailOver {
         }
     }
 
+    /// The controller of the last response, if it and this broker have the fast fail-over.
+    pub fn watcher(&self) -> Option<BrokerId> {
+        *locked(&self.watcher)
+    }
+
+    pub fn set_watcher(&self, controller: Option<BrokerId>) {
+        *locked(&self.watcher) = controller;
+    }
+
     /// Replaces the suspects by those of the controller.
     pub fn set_suspects(&self, ids: &[i32]) {
         locked(&self.suspects).retain(|id, _| ids.contains(&id.0));
@@ -88,17 +98,15 @@ impl FailOver {
         self.waiters.until(take).await
     }
 
-    /// Returns whether the broker is still a suspect.
-    pub fn record(&self, findings: &Weak<Findings>, new: Finding) -> bool {
+    pub fn record(&self, findings: &Weak<Findings>, new: Finding) {
         let Some(findings) = findings.upgrade() else {
-            return false;
+            return;
         };
         let before = locked(&findings.0).replace(new);
         if before.is_some_and(|it| it.outcome != new.outcome) {
             self.has_new_outcome.store(true, Relaxed);
             self.waiters.wake();
         }
-        true
     }
 
     /// Ends when an outcome differs from that in the last [`Self::report`].

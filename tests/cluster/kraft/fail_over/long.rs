@@ -31,10 +31,14 @@ fn a_node_without_the_setting_keeps_the_timers() {
         1 => setup.older().set("chiplog.fast.failover", "false"),
         _ => setup,
     });
+    while let id @ 2.. = cluster.active_controller() {
+        cluster[id].stop();
+        cluster[id].start_again();
+    }
     cluster[1].kill();
     cluster.wait_until_gone(1);
     wait_for_fencing(&cluster, 1, "session_expired");
-    assert!(!output(&cluster).contains("refuses connections"));
+    assert!(!output(&cluster).contains("leader 1 of the metadata quorum refuses"));
     cluster[1].start_again();
     cluster.wait_until_settled();
 }
@@ -180,8 +184,7 @@ impl ProducerContext for Waits {
     type DeliveryOpaque = Box<Instant>;
 
     fn delivery(&self, result: &DeliveryResult<'_>, sent_at: Box<Instant>) {
-        if let Ok(record) = result {
-            self.add(record.partition() as usize, *sent_at);
-        }
+        let record = result.as_ref().expect("each record is acknowledged");
+        self.add(record.partition() as usize, *sent_at);
     }
 }

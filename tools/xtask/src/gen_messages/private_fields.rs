@@ -42,7 +42,8 @@ const OF_SUSPECTS: &str = r#"
     { "name": "ChiplogSuspects", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000 }"#;
 
 const OF_CONTROLLER: &str = r#"
-    { "name": "ChiplogFastFailover", "type": "bool", "versions": "3+", "taggedVersions": "3+", "tag": 10000 }"#;
+    { "name": "ChiplogFastFailover", "type": "bool", "versions": "3+", "taggedVersions": "3+", "tag": 10000,
+      "ignorable": true }"#;
 
 const OF_RESTORED_PARTITION: &str = r#"
     { "name": "ChiplogRestoredEnd", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 10002 }"#;
