@@ -112,7 +112,13 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
         | ApiKey::DeleteShareGroupState
         | ApiKey::ReadShareGroupStateSummary => api!(share::state::handle, Free, Resources),
         // Topics.
-        ApiKey::Metadata => api!(topics::metadata::handle, Reads, Resources, MetadataRequest),
+        // An earlier produce may wait for a fail-over, and the response would then arrive with the former leaders.
+        ApiKey::Metadata => api!(
+            topics::metadata::handle,
+            ReadsLogs,
+            Resources,
+            MetadataRequest
+        ),
         ApiKey::CreateTopics => api!(
             topics::create_topics::handle,
             Changes,

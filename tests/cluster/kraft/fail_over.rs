@@ -5,7 +5,7 @@ mod long;
 
 use chiplog_tests::cluster::{Cluster, ClusterOptions, KraftVoterSource, Network, POLL};
 use chiplog_tests::node::Setup;
-use chiplog_tests::raw::{PRODUCE, batch, produce};
+use chiplog_tests::raw::{Body, METADATA, PRODUCE, batch, produce};
 use chiplog_tests::state::{SOON, reach_in_steps};
 
 use super::combined;
@@ -45,6 +45,25 @@ fn silence_fences_only_a_node_whose_producers_wait_for_followers() {
         cluster.pause(id, || wait_for_fencing(&cluster, id, evidence));
         cluster.wait_until_settled();
     }
+}
+
+#[test]
+fn metadata_behind_a_waiting_produce_has_the_result_of_the_fail_over() {
+    let cluster = start(|_, setup| setup.set("num.shards", "1"));
+    cluster.create_topic_on("t", &[1, 2, 3], 2);
+    let (records, no_topics) = (produce("t", -1, &batch(&[b"x"])), Body::new().i32(0));
+    cluster.pause(3, || {
+        let mut client = cluster[1].connect();
+        let sent = client
+            .send_together(&[(PRODUCE, 7, &records), (METADATA, 1, &no_topics)])
+            .unwrap();
+        client.receive_response(sent[0]).unwrap();
+        assert_eq!(
+            client.receive_response(sent[1]).unwrap().i32(),
+            2,
+            "the number of brokers"
+        );
+    });
 }
 
 /// Three combined nodes with the default timeouts.

@@ -1,17 +1,22 @@
-import java.util.Map;
+import java.io.IOException;
+import java.io.StringReader;
+import java.util.Properties;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
- * Commits transactions until it is killed: BOOTSTRAP TOPIC. Each has a record for each of the next 30 partitions. Prints
- * the milliseconds from its beginning to its commit.
+ * Commits transactions until it is killed: BOOTSTRAP TOPIC PROPERTIES. Each has a record for each of the next 30
+ * partitions. Prints the milliseconds from its beginning to its commit.
  */
 public final class TransactionTimes {
     private TransactionTimes() {}
 
-    public static void main(String[] words) {
-        Map<String, Object> settings = Map.of("bootstrap.servers", words[0], "transactional.id", "times");
+    public static void main(String[] words) throws IOException {
+        Properties settings = new Properties();
+        settings.load(new StringReader(words[2]));
+        settings.put("bootstrap.servers", words[0]);
+        settings.put("transactional.id", "times");
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
             producer.initTransactions();
             int partitions = producer.partitionsFor(words[1]).size();

@@ -33,7 +33,7 @@ use protocol::wire::{LazilyDecodedWireArray, WireEncoder};
 use crate::handle::authorized_operations;
 use crate::handle::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
 use crate::handle::topics::reachable_brokers::{
-    BrokersReachableByClients, await_first_controller, controller_for_clients,
+    BrokersReachableByClients, await_first_controller, await_pending_image, controller_for_clients,
 };
 
 /// The first version that may identify topics by id.
@@ -66,6 +66,7 @@ pub async fn handle(
     let version = request.version();
     let requested = requested(&body, version).map_err(CloseReason)?;
     await_first_controller(&shard).await;
+    await_pending_image(&shard).await;
     let create = body.allow_auto_topic_creation && shard.config.auto_create_topics_enable;
     let (mut rejected, mut creation) = (HashMap::new(), RequestAuthorizer::UNRESTRICTED);
     if let MetadataRequestTopicSelection::ByName(topics) = requested

@@ -13,6 +13,7 @@ use protocol::ids::{BrokerId, Uuid};
 
 /// For this long after its registration in ZooKeeper, a broker expects to learn of a controller.
 const FIRST_CONTROLLER_WITHIN: Duration = Duration::from_secs(10);
+const PENDING_IMAGE_WAIT_MAX: Duration = Duration::from_millis(200);
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Waits until a broker that has just joined a ZooKeeper cluster can name the controller and its address. After a
@@ -33,6 +34,15 @@ pub async fn await_first_controller(shard: &Shard) {
         && member.joined_at.elapsed() < FIRST_CONTROLLER_WITHIN
         && !shard.is_stopping()
     {
+        ring::timer::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// Partitions take their roles before their image is current. A client that has noticed a change must not get the former
+/// leaders, since it may not ask again for a second. The wait is limited, because that image may also wait for a disk.
+pub async fn await_pending_image(shard: &Shard) {
+    let deadline = ring::timer::now() + PENDING_IMAGE_WAIT_MAX;
+    while shard.is_image_pending.get() && ring::timer::now() < deadline {
         ring::timer::sleep(CHECK_INTERVAL).await;
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use chiplog_tests::cluster::{BrokerKind, KraftQuorumOptions, MetadataService};
 use chiplog_tests::java::Program;
-use rdkafka::producer::{BaseRecord, DeliveryResult, ProducerContext, ThreadedProducer};
+use rdkafka::producer::{BaseRecord, DeliveryResult, Producer, ProducerContext, ThreadedProducer};
 use rdkafka::{ClientConfig, ClientContext, Message};
 use rustix::process::Signal;
 
@@ -84,13 +84,31 @@ fn waits_of_librdkafka() {
                 events.is_finished().then_some(())
             });
         });
+        producer.flush(SOON).unwrap();
     }
 }
 
 #[test]
-fn waits_of_transactions_with_many_partitions() {
+fn waits_of_transactions_after_sigkill() {
+    measure_transactions("SIGKILL", Signal::KILL, "");
+}
+
+#[test]
+fn waits_of_transactions_after_sigstop() {
+    let settings = "request.timeout.ms=1000\nmetadata.max.age.ms=200\n\
+                    socket.connection.setup.timeout.ms=1000\nsocket.connection.setup.timeout.max.ms=1000";
+    measure_transactions("SIGSTOP", Signal::STOP, settings);
+}
+
+#[test]
+fn waits_of_transactions_after_sigterm() {
+    measure_transactions("SIGTERM", Signal::TERM, "");
+}
+
+fn measure_transactions(name: &str, signal: Signal, settings: &str) {
     let (mut cluster, waits) = (start_selected(3000), Waits::of(1));
-    let mut writer = Program::of_kafka_4("TransactionTimes", &[&cluster.bootstrap(), "t"]);
+    let mut writer =
+        Program::of_kafka_4("TransactionTimes", &[&cluster.bootstrap(), "t", settings]);
     let (lines, of_writer) = (BufReader::new(writer.output()).lines(), waits.clone());
     thread::spawn(move || {
         for ms in lines.map_while(Result::ok) {
@@ -100,7 +118,7 @@ fn waits_of_transactions_with_many_partitions() {
             );
         }
     });
-    measure("SIGKILL", &mut cluster, Signal::KILL, &waits);
+    measure(name, &mut cluster, signal, &waits);
 }
 
 /// With `CHIPLOG_TEST_TARGET=kafka` the nodes are Kafka 4.
