@@ -13,7 +13,14 @@ use super::combined;
 #[test]
 fn a_killed_node_behind_a_proxy_waits_for_no_timer() {
     let mut cluster = Cluster::start(ClusterOptions {
-        adapt: &|_, setup| setup.set("broker.session.timeout.ms", "600000"),
+        adapt: &|_, setup| {
+            setup
+                .set("broker.session.timeout.ms", "600000")
+                // On a busy machine the proxy takes seconds for a new connection.
+                .set("controller.quorum.request.timeout.ms", "20000")
+                .set("controller.quorum.fetch.timeout.ms", "20000")
+                .set("controller.quorum.election.timeout.ms", "5000")
+        },
         network: Network::Proxies,
         ..combined(KraftVoterSource::Static)
     });

@@ -65,7 +65,7 @@ impl KraftCoverage {
         Self::Acknowledged,
         Self::Fenced(Evidence::SessionExpired),
         Self::Fenced(Evidence::Refused),
-        Self::Fenced(Evidence::Silent),
+        Self::Fenced(Evidence::Restarted),
         Self::ControlledShutdown,
         Self::DecisionInterrupted,
         Self::SnapshotLoaded,

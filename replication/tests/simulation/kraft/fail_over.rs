@@ -1,10 +1,10 @@
 //! Brief heartbeats and probes, as in the server's `kraft/heartbeats` and `kraft/probe_suspects`.
 
-use controller::fail_over::{BRIEF_HEARTBEAT_INTERVAL, EarlyFencing, Probe};
+use controller::fail_over::{BRIEF_HEARTBEAT_INTERVAL, EarlyFencing, Evidence, Probe};
 use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, ChiplogProbe};
 
 use super::active_controller::KraftRequest;
-use super::cluster::{KraftCluster, id_of};
+use super::cluster::{KraftCluster, KraftCoverage, id_of};
 use super::network::KraftEvent;
 
 impl KraftCluster {
@@ -70,4 +70,15 @@ impl KraftCluster {
             Probe::Responds
         }
     }
+}
+
+#[test]
+fn a_leader_that_is_cut_off_is_fenced_for_its_silence() {
+    let mut cluster = super::schedules::formatted_cluster();
+    cluster.quorum.network.has_fast_fail_over = true;
+    cluster.converge();
+    cluster.quorum.isolate(&[3]);
+    cluster.run_until(|it| it.seen.contains(&KraftCoverage::Fenced(Evidence::Silent)));
+    cluster.run_for(2000);
+    cluster.converge();
 }

@@ -15,7 +15,7 @@ const LEADER: usize = 3;
 const SECOND: usize = 4;
 const THIRD: usize = 5;
 
-fn formatted_cluster() -> KraftCluster {
+pub fn formatted_cluster() -> KraftCluster {
     let options = KraftClusterOptions {
         kind: SimulatedQuorumKind::Static,
         voters: 3,

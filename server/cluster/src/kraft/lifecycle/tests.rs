@@ -214,7 +214,8 @@ fn a_broker_registers_is_unfenced_and_hands_over() {
         offline_log_dirs: vec![DIRECTORY],
         chiplog_min_insync_replicas: 2,
         chiplog_compares_logs: true,
-        chiplog_early_fencing: 2,
+        // Its session timeout is set.
+        chiplog_early_fencing: controller::fail_over::EarlyFencing::IfEnded as i8,
         ..Default::default()
     };
     assert_eq!(controller.heartbeats.last(), Some(&expected));
