@@ -266,6 +266,11 @@ impl Load {
             *history.is_kafka_at_fault.entry(writer).or_insert(true) &= kind != BrokerKind::Chiplog;
         }
         checker::assert_no_anomaly(&history);
+        assert!(
+            history.fatal_errors.is_empty(),
+            "{:?}",
+            history.fatal_errors
+        );
         cluster.assert_replicas_are_equal();
         for topic in [
             PLAIN,

@@ -67,6 +67,8 @@ pub enum MemberEvent {
 #[derive(Clone, Default)]
 pub struct History {
     pub timeline: Timeline,
+    /// Those that have ended a producer without transactions.
+    pub fatal_errors: Vec<String>,
     pub sent: BTreeMap<Record, SentRecord>,
     /// By writer and number.
     pub transactions: BTreeMap<(&'static str, u64), WriteOutcome>,

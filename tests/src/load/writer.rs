@@ -38,23 +38,12 @@ pub fn write_plain(name: &'static str, context: &Arc<LoadContext>) {
         Acks::All => IDEMPOTENT,
         Acks::Leader => ("acks", "1"),
     };
-    let writer = Writer::new(name, setting, context);
-    let reports = &writer.producer.context().reports;
-    let mut sent = [0; PARTITIONS as usize];
-    for due in (1..).take_while(|_| context.goes_on_after(BETWEEN_RECORDS)) {
-        for ((partition, sent), reports) in partitions(PLAIN).zip(&mut sent).zip(reports) {
-            if *sent < reports.load(Relaxed) + IN_FLIGHT_MAX {
-                (*sent..due)
-                    .try_for_each(|number| writer.send_to(partition, number))
-                    .expect("the producer has no fatal error");
-                *sent = due;
-            }
-        }
+    let (mut numbers, mut first) = (1.., 0);
+    // A fatal error fails the run at its end, so that the checkers can show its cause.
+    while let Err(error) = Writer::new(name, setting, context).write(first, &mut numbers) {
+        context.history().fatal_errors.push(error.to_string());
+        first = numbers.start;
     }
-    writer
-        .producer
-        .flush(SOON)
-        .expect("all records have a delivery report");
 }
 
 /// Commits and aborts transactions until the load is stopped and none is open.
@@ -109,6 +98,21 @@ impl<'a> Writer<'a> {
             producer,
             context,
         }
+    }
+
+    /// Sends the numbers from `first` on. In each step those below the next of `ends` are due.
+    fn write(&self, first: u64, ends: &mut RangeFrom<u64>) -> KafkaResult<()> {
+        let reports = &self.producer.context().reports;
+        let mut sent = [first; PARTITIONS as usize];
+        for due in ends.take_while(|_| self.context.goes_on_after(BETWEEN_RECORDS)) {
+            for ((partition, sent), reports) in partitions(PLAIN).zip(&mut sent).zip(reports) {
+                if *sent < first + reports.load(Relaxed) + IN_FLIGHT_MAX {
+                    (*sent..due).try_for_each(|number| self.send_to(partition, number))?;
+                    *sent = due;
+                }
+            }
+        }
+        self.producer.flush(SOON)
     }
 
     fn transact(&self, numbers: &mut RangeFrom<u64>) -> KafkaResult<()> {
