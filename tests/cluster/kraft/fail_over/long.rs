@@ -15,7 +15,6 @@ use rustix::process::Signal;
 use super::*;
 
 const PARTITIONS: usize = 30;
-const BETWEEN_RECORDS: Duration = Duration::from_millis(20);
 /// A frozen node keeps its connections, so only such a client leaves it in time.
 const SHORT_TIMEOUTS: &[(&str, &str)] = &[
     ("socket.timeout.ms", "1000"),
@@ -62,6 +61,11 @@ fn a_restarted_broker_needs_no_witness() {
 #[test]
 fn waits_of_librdkafka() {
     let mut cluster = start_selected(PARTITIONS);
+    // A Kafka that has just started falls behind at the higher rate, and that would count as its fail-over.
+    let between_records = Duration::from_millis(match BrokerKind::selected() {
+        BrokerKind::Chiplog => 20,
+        BrokerKind::Kafka => 200,
+    });
     for (name, signal, settings) in [
         ("SIGKILL", Signal::KILL, &[][..]),
         ("SIGSTOP", Signal::STOP, SHORT_TIMEOUTS),
@@ -73,7 +77,7 @@ fn waits_of_librdkafka() {
         let producer: ThreadedProducer<_> = config.create_with_context(waits.clone()).unwrap();
         thread::scope(|scope| {
             let events = scope.spawn(|| measure(name, &mut cluster, signal, &waits));
-            reach_in_steps(BETWEEN_RECORDS, "the events end", Duration::MAX, || {
+            reach_in_steps(between_records, "the events end", Duration::MAX, || {
                 for partition in 0..PARTITIONS as i32 {
                     let record =
                         BaseRecord::<(), _, _>::with_opaque_to("t", Box::new(Instant::now()));
