@@ -1,7 +1,7 @@
 //! Removes the registration of a broker whose process has ended, so that nothing waits for the end of its session.
 //!
 //! The controller keeps an idle connection to each broker, and each broker one to the controller. If one ends and the next
-//! is refused, a proxy may be the cause. So the watcher first *challenges* the broker: it writes its registration again,
+//! fails, a proxy may be the cause. So the watcher first *challenges* the broker: it writes its registration again,
 //! which makes the znode's version even. A broker that runs makes the version odd again, and the removal then fails.
 //!
 //! Runs on the metadata shard, and only between brokers whose registrations both allow it.

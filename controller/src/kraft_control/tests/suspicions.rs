@@ -106,7 +106,7 @@ fn a_heartbeat_outweighs_all_probes() {
 }
 
 #[test]
-fn a_node_that_alone_reaches_nobody_fences_nobody() {
+fn an_isolated_controller_fences_no_broker() {
     for probe in [Refused, Silent] {
         assert_eq!(
             Cluster::new(IfEndedOrSilent)
@@ -122,7 +122,7 @@ fn a_node_that_alone_reaches_nobody_fences_nobody() {
 }
 
 #[test]
-fn probes_from_a_pause_of_the_controller_fence_nobody() {
+fn probes_from_a_pause_of_the_controller_fence_no_broker() {
     let mut cluster = Cluster::new(IfEndedOrSilent);
     assert_eq!(cluster.run(500, &[3], |_, _| Silent), None);
     assert_eq!(cluster.run(5000, &[0, 1, 2, 3], |_, _| Silent), None);
