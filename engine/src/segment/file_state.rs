@@ -102,7 +102,9 @@ impl SegmentRenameTracker {
         match state() {
             IN_USE => opened,
             RENAMING => match open_deleted() {
-                Err(_) if state() == RENAMING => opened,
+                // The file had not been renamed yet. It may have been since.
+                Err(_) if state() == RENAMED => open_deleted(),
+                Err(_) => opened,
                 renamed => renamed,
             },
             _ => open_deleted(),
@@ -140,5 +142,29 @@ mod tests {
         fs::remove_file(&deleted).unwrap();
         assert_eq!(read().unwrap_err().kind(), io::ErrorKind::NotFound);
         file_state.replace(|| unreachable!()).unwrap();
+    }
+
+    #[test]
+    fn a_reader_finds_the_file_whenever_the_rename_ends() {
+        for opens_before in 1..=2 {
+            let directory = tempfile::tempdir().unwrap();
+            let (path, deleted) = (directory.path().join("a"), directory.path().join("b"));
+            fs::write(&path, "old").unwrap();
+            let file_state = SegmentRenameTracker::default();
+            file_state.begin_rename(0);
+            let opens = std::cell::Cell::new(0);
+            let open = |name: &Path| {
+                let content = fs::read_to_string(name);
+                opens.set(opens.get() + 1);
+                if opens.get() == opens_before {
+                    fs::rename(&path, &deleted).unwrap();
+                    file_state.finish_rename();
+                    fs::write(&path, "new").unwrap();
+                }
+                content
+            };
+            let read = file_state.open(&path, |_| deleted.clone(), open);
+            assert_eq!(read.unwrap(), "old");
+        }
     }
 }
