@@ -12,7 +12,7 @@ use crate::index::transactions;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::producers::snapshot::{self, ProducerSnapshotError};
 use crate::read::batch_walk::BatchLocation;
-use crate::read::offset_lookup::first_in_batch;
+use crate::read::first_record::first_in_batch;
 use crate::{AbortedTransaction, ActiveProducer, TimestampAndOffset};
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
 use std::ops::ControlFlow;

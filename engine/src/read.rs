@@ -8,6 +8,7 @@
 
 pub(crate) mod batch_walk;
 pub(crate) mod cursors;
+pub(crate) mod first_record;
 pub(crate) mod log_slice;
 pub(crate) mod offset_lookup;
 mod pending;

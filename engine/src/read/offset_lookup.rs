@@ -3,22 +3,25 @@
 //! Queries that need no file return at once. Others run on a helper thread, since they may
 //! have to decompress a batch. Returns the offset of a record, not of its batch.
 
-use crate::append::record_rules;
+use crate::append::write::is_transient;
 use crate::disk;
 use crate::index::active::ActiveSegmentIndex;
-use crate::index::entry::{IndexEntry, floor, floor_time, relative_to_search};
+use crate::index::entry::{
+    IndexEntry, OffsetIndexEntry, TimeIndexEntry, count_while, floor, floor_time,
+    relative_to_search,
+};
 use crate::index::repair;
 use crate::index::repair::SegmentReaderForIndexValidation;
 use crate::journal::attachment::Attachment;
 use crate::log::Log;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
+use crate::read::first_record::{first_in_memory, record_since};
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::record_times::{Purpose, RecordTimes};
 use crate::segment::sealed::SealedSegment;
 use crate::segment::{file_name, sealed};
-use protocol::batch::BatchView;
+use bytes::Bytes;
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
-use protocol::legacy_record_set::{self, LegacyRecordError};
 use ring::DiskCallKind;
 use ring::file::File;
 use std::io;
@@ -77,6 +80,8 @@ pub struct TimestampSearch {
     log_start: Offset,
     sealed: Arc<Vec<Arc<SealedSegment>>>,
     active: ActiveSegmentLookupView,
+    /// The batches after the end of `active`, which a journal has and a full disk does not take.
+    pending: Vec<Bytes>,
 }
 
 /// The active segment as it was when the look-up began.
@@ -134,6 +139,7 @@ impl Log {
             log_start: self.log_start,
             sealed: self.segments.sealed.clone(),
             active: self.view_active(),
+            pending: Vec::new(),
         }))
     }
 
@@ -177,8 +183,8 @@ impl ReadyOrPendingOffsetLookup {
 }
 
 impl TimestampSearch {
-    fn run_blocking(&self) -> io::Result<Option<TimestampAndOffset>> {
-        self.active.unwritten.iter().try_for_each(|it| it.write())?;
+    fn run_blocking(mut self) -> io::Result<Option<TimestampAndOffset>> {
+        self.pending = self.active.write_pending()?;
         match self.target {
             Some(target) => self.first_since(target),
             None => self.of_max_timestamp(),
@@ -219,13 +225,14 @@ impl TimestampSearch {
     fn first_in_active(&self, target: TimestampMs) -> io::Result<Option<TimestampAndOffset>> {
         let active = &self.active;
         let floor = |time| active.floor_position(active.floor_time(time)?.max(self.log_start));
-        self.scan(
-            &active.file,
-            active.end,
-            active.record_times(target)?,
-            floor,
-            target,
-        )
+        let times = active.record_times(target)?;
+        let mut found = self.scan(&active.file, active.end, times, floor, target)?;
+        let mut pending = self.pending.iter();
+        while let (None, Some(bytes)) = (found, pending.next()) {
+            found = first_in_memory(bytes, self.log_start, target)
+                .map_err(|why| disk::invalid(&active.file, why))?;
+        }
+        Ok(found)
     }
 
     /// Searches the segment just before the first match, if its last time index entry was too low.
@@ -323,6 +330,28 @@ impl TimestampSearch {
 }
 
 impl ActiveSegmentLookupView {
+    /// If the disk lacks space, the view ends before the pending batches instead, and they are returned.
+    fn write_pending(&mut self) -> io::Result<Vec<Bytes>> {
+        let Some(attachment) = self.unwritten.take() else {
+            return Ok(Vec::new());
+        };
+        match attachment.write() {
+            Err(error) if is_transient(&error) => {}
+            written => return written.map(|()| Vec::new()),
+        }
+        let (pending, end) = (attachment.pending(), self.end);
+        let Some(first) = pending.first().filter(|it| it.position < end) else {
+            return Ok(Vec::new());
+        };
+        let kept = relative_to_search(first.offset, self.base_offset);
+        self.offsets.truncate::<OffsetIndexEntry>(kept);
+        self.times.truncate::<TimeIndexEntry>(kept);
+        self.end = first.position;
+        let entries = pending.since(first.offset).into_iter().flatten();
+        let entries = entries.take_while(|it| it.position < end);
+        Ok(entries.map(|it| it.bytes.clone()).collect())
+    }
+
     fn largest_timestamp(&self) -> io::Result<TimestampMs> {
         if self.max_timestamp >= TimestampMs(0) {
             return Ok(self.max_timestamp);
@@ -381,6 +410,12 @@ impl ActiveIndexView {
         }
     }
 
+    /// Keeps the entries below a relative offset. Those in the file never point to pending batches.
+    fn truncate<E: IndexEntry>(&mut self, end: u32) {
+        let kept = count_while(&self.rest, |it: &E| it.relative_offset() < end);
+        self.rest.truncate(kept * E::BYTES);
+    }
+
     fn entries(&self) -> io::Result<Vec<u8>> {
         if self.bytes_in_file == 0 {
             return Ok(self.rest.clone());
@@ -390,55 +425,4 @@ impl ActiveIndexView {
         entries.extend_from_slice(&self.rest);
         Ok(entries)
     }
-}
-
-fn record_since(
-    file: &File,
-    batch: &BatchLocation,
-    log_start: Offset,
-    target: TimestampMs,
-) -> io::Result<Option<(TimestampMs, Offset)>> {
-    let mut bytes = vec![0; batch.bytes as usize];
-    disk::read_exact_at(file, &mut bytes, u64::from(batch.position.0))?;
-    first_in_batch(&bytes, batch, log_start, target).map_err(|why| disk::invalid(file, why))
-}
-
-/// The first record of a batch at or after both `log_start` and `target`, or why the batch is invalid.
-pub(crate) fn first_in_batch(
-    bytes: &[u8],
-    batch: &BatchLocation,
-    log_start: Offset,
-    target: TimestampMs,
-) -> Result<Option<(TimestampMs, Offset)>, String> {
-    if batch.header.is_none() {
-        return message_since(bytes, log_start, target).map_err(|error| error.to_string());
-    }
-    let view = BatchView::first_of(bytes).map_err(|error| error.to_string())?;
-    match record_rules::first_since(&view, log_start, target) {
-        Ok(found) => Ok(found),
-        Err(_) if batch.max_timestamp < target => Ok(None),
-        // The disk has returned what a producer sent, so the header is all that is known.
-        Err(_) if view.computed_crc() == view.header.crc => Ok(Some((
-            batch.max_timestamp,
-            view.header.base_offset.max(log_start),
-        ))),
-        Err(error) => Err(error.to_string()),
-    }
-}
-
-/// The same in a message of format 1, which may be a wrapper of many.
-fn message_since(
-    message: &[u8],
-    log_start: Offset,
-    target: TimestampMs,
-) -> Result<Option<(TimestampMs, Offset)>, LegacyRecordError> {
-    let mut found = None;
-    let limit = record_rules::DECOMPRESSED_BYTES_MAX;
-    legacy_record_set::read(message, limit, &mut |record| {
-        let timestamp = record.timestamp.unwrap_or(TimestampMs::NONE);
-        if timestamp >= target && record.offset >= log_start {
-            found.get_or_insert((timestamp, record.offset));
-        }
-    })?;
-    Ok(found)
 }

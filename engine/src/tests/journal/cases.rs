@@ -94,6 +94,34 @@ fn a_search_by_time_finds_pending_batches() {
 }
 
 #[test]
+fn a_search_by_time_gives_the_same_results_on_a_full_disk() {
+    let (mut world, mut shard) = with_pending("large");
+    shard.turns(&mut world, 60).unwrap();
+    shard.pass(&mut world, Written).unwrap();
+    shard.turns(&mut world, 60).unwrap();
+    let (all, last) = (shard.logs[0].log_end_offset().0 as usize, world.tick());
+    let queries = (last - 130..=last).map(|it| ListOffsetsQuery::At(TimestampMs(it)));
+    let queries = queries.chain([ListOffsetsQuery::MaxTimestamp]);
+    let search = |query| {
+        shard.logs[0]
+            .offset_for_timestamp(query)
+            .run_blocking()
+            .unwrap()
+    };
+    let when_full = Vec::from_iter(queries.clone().map(|query| {
+        fail_next_call();
+        let found = search(query);
+        fault::unwatch();
+        found
+    }));
+    assert!(in_file(&world, "large") < all);
+    assert_eq!(when_full, Vec::from_iter(queries.map(search)));
+    assert_eq!(in_file(&world, "large"), all);
+    let is_damaged = &shard.logs[0].segments.active.index_damaged;
+    assert!(!is_damaged.load(std::sync::atomic::Ordering::Relaxed));
+}
+
+#[test]
 fn no_index_points_beyond_its_segment() {
     let (mut world, mut shard) = with_pending("large");
     let index = world.path("large").join(SEGMENT).with_extension("index");
