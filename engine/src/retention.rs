@@ -194,6 +194,19 @@ impl Log {
 }
 
 impl PlannedLogRetentionCheck {
+    /// Whether the check would find nothing, as far as that is known without a file. Most logs of a node with many
+    /// partitions have one segment, and a call on a helper thread for each costs two wake-ups.
+    #[must_use]
+    pub fn is_needless(&self, now: TimestampMs) -> bool {
+        let (config, newest) = (&self.config, self.active.max_timestamp.0);
+        let kept_since = (config.retention_ms_max).map_or(0, |ms| now.0.saturating_sub(ms).max(0));
+        let is_kept = (kept_since..now.0.saturating_add(FUTURE_MS_MIN)).contains(&newest)
+            && (config.retention_bytes_max).is_none_or(|max| self.active.bytes < max);
+        let is_plain =
+            self.sealed.is_empty() && config.tiering.is_none() && !self.has_ended_tiering;
+        is_plain && (is_kept || self.active.bytes == 0)
+    }
+
     /// Runs the check; `None` if no segment has expired.
     pub fn run_blocking(&self, now: TimestampMs) -> io::Result<Option<ExpiredSegmentRange>> {
         if self.has_ended_tiering {

@@ -15,10 +15,9 @@ const HOUR_MS: i64 = 3_600_000;
 
 /// Applies retention like the server: checks, closes the active segment if it expired, deletes.
 fn expire(log: &mut Log, high_watermark: Offset, now: TimestampMs) -> Option<DelayedFileRemoval> {
-    let expired = log
-        .check_retention(high_watermark)?
-        .run_blocking(now)
-        .unwrap()?;
+    let check = log.check_retention(high_watermark)?;
+    let expired = check.run_blocking(now).unwrap()?;
+    assert!(!check.is_needless(now));
     if expired.takes_active()
         && let Some(write) = log.start_roll(now)
     {
@@ -43,6 +42,29 @@ fn config() -> LogConfig {
         segment_age_ms_max: 1,
         retention_ms_max: None,
         ..small_segments()
+    }
+}
+
+#[test]
+fn one_segment_within_its_limits_needs_no_check() {
+    for (retention_bytes_max, hours, is_needless) in [
+        (None, 1, true),
+        (None, 3, false),
+        (None, -2, false),
+        (Some(1 << 20), 1, true),
+        (Some(1), 1, false),
+    ] {
+        let dir = TestLog::new(LogConfig {
+            retention_ms_max: Some(2 * HOUR_MS),
+            retention_bytes_max,
+            ..config()
+        });
+        let log = hourly(&dir, 1);
+        let check = log.check_retention(log.log_end_offset()).unwrap();
+        assert_eq!(
+            check.is_needless(TimestampMs(NOW.0 + hours * HOUR_MS)),
+            is_needless
+        );
     }
 }
 

@@ -27,6 +27,7 @@ pub async fn enforce_forever(shard: Rc<Shard>) {
             ring::spawn(async move {
                 for partition in partitions {
                     partition.drop_expired(checkpoint(&shard, &partition)).await;
+                    ring::yield_now().await;
                 }
                 busy.borrow_mut().retain(|other| *other != disk);
             });

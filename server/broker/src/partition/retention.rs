@@ -25,6 +25,7 @@ impl Partition {
             let log = state.log.get();
             let check =
                 log.and_then(|log| Some((log.check_retention(high_watermark)?, log.disk())));
+            let check = check.filter(|(it, _)| !it.is_needless(clock::now_ms()));
             if check.is_some() {
                 state.cleaner = Cleaner::Busy;
             }
