@@ -35,10 +35,19 @@ static UNUSED: Mutex<Vec<&'static RuntimeNotifier>> = Mutex::new(Vec::new());
 
 /// Wakes a task of another thread.
 pub(crate) fn wake(id: AsyncTaskId) {
+    notifier_of(id).notify(id);
+}
+
+/// Lets a task of another thread run in that thread's next turn, and does not end its sleep.
+pub(crate) fn wake_quietly(id: AsyncTaskId) {
+    notifier_of(id).add(id);
+}
+
+fn notifier_of(id: AsyncTaskId) -> &'static RuntimeNotifier {
     let notifier = NOTIFIERS[usize::from(id.runtime())].load(Ordering::Acquire);
     assert!(!notifier.is_null(), "{id:?} names an unknown runtime");
     // SAFETY: the pointer was leaked from a Box in `acquire` and is never freed.
-    unsafe { &*notifier }.notify(id);
+    unsafe { &*notifier }
 }
 
 impl RuntimeNotifier {
@@ -78,9 +87,13 @@ impl RuntimeNotifier {
         self.eventfd.as_raw_fd()
     }
 
-    fn notify(&self, id: AsyncTaskId) {
+    fn add(&self, id: AsyncTaskId) {
         self.woken().push(id);
         self.pending.store(true, Ordering::SeqCst);
+    }
+
+    fn notify(&self, id: AsyncTaskId) {
+        self.add(id);
         if self.sleeping.load(Ordering::SeqCst) && self.sleeping.swap(false, Ordering::SeqCst) {
             let one = 1u64.to_ne_bytes();
             // SAFETY: `one` is valid for its length. The write cannot block: the counter is far

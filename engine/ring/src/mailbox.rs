@@ -25,6 +25,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering, fence};
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 
+/// A sleeping receiver is woken after this number of messages, so that quiet ones cannot fill its mailbox.
+const QUIET_MESSAGES_MAX: usize = 64;
+
 /// The queue is full, or its receiver was dropped. Contains the message.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct MailboxSendError<T>(pub T);
@@ -102,6 +105,30 @@ pub struct MailboxReceiver<T> {
 impl<T: Send> MailboxSender<T> {
     /// Puts `message` into the mailbox, and wakes the receiver if it waits.
     pub fn try_send(&self, message: T) -> Result<(), MailboxSendError<T>> {
+        self.push(message)?;
+        self.shared.wake_receiver();
+        Ok(())
+    }
+
+    /// The same for a message that is not worth a wake-up, which costs both threads more than most messages. If the
+    /// receiver's thread sleeps, it gets the message when anything else wakes it. Otherwise it gets it before it sleeps.
+    pub fn try_send_quietly(&self, message: T) -> Result<(), MailboxSendError<T>> {
+        let shared = &*self.shared;
+        let end = self.push(message)?.wrapping_add(1);
+        fence(Ordering::SeqCst);
+        // The receiver of a later message may have found this place empty, and begun to sleep again.
+        let is_last = shared.tail.0.load(Ordering::Relaxed) == end;
+        if !is_last || end.is_multiple_of(QUIET_MESSAGES_MAX.min(shared.cells.len())) {
+            shared.wake_receiver();
+        } else if let Some(waker) = &*shared.waker.lock().expect("lock poisoned") {
+            // The receiver still counts as waiting, so that the next message wakes its thread.
+            crate::task::wake_quietly(waker);
+        }
+        Ok(())
+    }
+
+    /// Returns the place of the message.
+    fn push(&self, message: T) -> Result<usize, MailboxSendError<T>> {
         let shared = &*self.shared;
         if shared.receiver_gone.load(Ordering::Relaxed) {
             return Err(MailboxSendError(message));
@@ -129,8 +156,7 @@ impl<T: Send> MailboxSender<T> {
         unsafe { (*cell.value.get()).write(message) };
         cell.sequence
             .store(place.wrapping_add(1), Ordering::Release);
-        shared.wake_receiver();
-        Ok(())
+        Ok(place)
     }
 }
 

@@ -75,6 +75,16 @@ fn wake(data: *const ()) {
     }
 }
 
+/// Like [`Waker::wake_by_ref`], but the thread of a runtime's task goes on sleeping.
+pub(crate) fn wake_quietly(waker: &Waker) {
+    let id = AsyncTaskId(waker.data().addr() as u64);
+    if !ptr::eq(waker.vtable(), &VTABLE) {
+        waker.wake_by_ref();
+    } else if !executor::wake_if_local(id) {
+        cross_thread::wake_quietly(id);
+    }
+}
+
 pub(crate) type LocalFuture = Pin<Box<dyn Future<Output = ()>>>;
 
 /// The tasks of one runtime. Each is boxed once, when it is spawned.

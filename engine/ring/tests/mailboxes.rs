@@ -118,3 +118,23 @@ fn undelivered_messages_are_dropped_once() {
         assert_eq!(drops.load(Ordering::Relaxed), taken + 2);
     }
 }
+
+#[test]
+fn quiet_messages_arrive_with_the_next_wake_up_and_do_not_fill_the_mailbox() {
+    let (sender, receiver) = channel::<u32>(256);
+    let (forward, received) = std::sync::mpsc::channel();
+    let receiving = thread::spawn(move || receive(receiver, |i| forward.send(i).unwrap()));
+    for first in (0..2000).step_by(2) {
+        sender.try_send_quietly(first).unwrap();
+        sender.try_send(first + 1).unwrap();
+        assert!(received.iter().take(2).eq(first..first + 2));
+    }
+    for _ in 0..100 {
+        (0..128).for_each(|i| sender.try_send_quietly(i).unwrap());
+        assert_eq!(received.iter().take(64).count(), 64);
+        sender.try_send(u32::MAX).unwrap();
+        assert_eq!(received.iter().nth(64), Some(u32::MAX));
+    }
+    drop(sender);
+    receiving.join().unwrap();
+}
