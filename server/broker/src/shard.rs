@@ -88,6 +88,8 @@ pub struct Shard {
     /// The partitions have the roles of an image that is not current yet, so none may get one from the current
     /// image. Changed under [`Shard::log_creation`].
     pub is_image_pending: Cell<bool>,
+    /// See [`node::state::fail_over::is_in_doubt`].
+    pub is_in_doubt: Cell<bool>,
     /// The offset of the image's last record, or of an earlier one. It never decreases.
     pub metadata_offset: Cell<Offset>,
     /// Notified when the shard's thread may end.
@@ -138,6 +140,7 @@ impl Shard {
             log_writer: Rc::default(),
             log_creation: ShardLocalAsyncMutex::default(),
             is_image_pending: Cell::new(false),
+            is_in_doubt: Cell::new(false),
             metadata_offset: Cell::new(Offset(metadata_offset)),
             ended: LocalNotify::new(),
             live: RefCell::new(Arc::new(config.with_dynamic(&image))),
@@ -225,6 +228,11 @@ impl Shard {
         } else {
             self.outbox.post(to, Box::new(work));
         }
+    }
+
+    /// Makes another shard handle the messages that were posted quietly.
+    pub(crate) fn wake(&self, other: ShardId) {
+        self.outbox.post(other, Box::new(|_| {}));
     }
 
     /// Waits until a connection may receive bytes, while the memory limit is exceeded or messages wait for

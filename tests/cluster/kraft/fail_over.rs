@@ -55,6 +55,25 @@ fn silence_fences_only_a_node_whose_producers_wait_for_followers() {
 }
 
 #[test]
+fn a_leader_that_was_fenced_for_silence_acknowledges_no_record_with_acks_1() {
+    let cluster = start(|_, setup| setup);
+    let leader = cluster.active_controller() % 3 + 1;
+    let replicas = [0, 1, 2].map(|it| (leader + it - 1) % 3 + 1);
+    cluster.create_topic_on("t", &replicas, 2);
+    cluster.produce(leader, "t", &[b"committed"]);
+    let (mut client, records) = (cluster[leader].connect(), produce("t", 1, &batch(&[b"x"])));
+    let mut sent = Vec::new();
+    cluster.pause(leader, || {
+        wait_for_fencing(&cluster, leader, "silent");
+        sent = client.send_together(&[(PRODUCE, 7, &records)]).unwrap();
+    });
+    let mut response = client.receive_response(sent[0]).unwrap();
+    let _topic = (response.i32(), response.string());
+    let (_partitions, _index) = (response.i32(), response.i32());
+    assert_eq!(response.i16(), 6, "NOT_LEADER_OR_FOLLOWER");
+}
+
+#[test]
 fn metadata_behind_a_waiting_produce_has_the_result_of_the_fail_over() {
     let cluster = start(|_, setup| setup.set("num.shards", "1"));
     cluster.create_topic_on("t", &[1, 2, 3], 2);

@@ -46,8 +46,12 @@ struct UncommittedAppend {
 impl UncommittedAppend {
     /// The offsets are returned with an error too, as in Kafka.
     fn complete(self, result: Result<(), ErrorCode>, completed: &mut Completed) {
+        let error = match (result, self.wait.acks) {
+            (Err(ErrorCode::NotEnoughReplicasAfterAppend), Acks::LeaderInDoubt) => None,
+            _ => result.err(),
+        };
         let outcome = AppendOutcome {
-            error: result.err().unwrap_or(ErrorCode::None),
+            error: error.unwrap_or(ErrorCode::None),
             ..self.outcome
         };
         let waited = ring::timer::now().saturating_duration_since(self.written_at);
@@ -119,8 +123,10 @@ impl UnacknowledgedAppends {
         };
         match (wait.acks, leader) {
             (Acks::None | Acks::Leader, _) => completed.appends.push((wait, outcome)),
-            (Acks::All, None) if self.rejected_by.is_none() => reject(wait, completed),
-            (Acks::All, leader) => {
+            (Acks::All | Acks::LeaderInDoubt, None) if self.rejected_by.is_none() => {
+                reject(wait, completed)
+            }
+            (Acks::All | Acks::LeaderInDoubt, leader) => {
                 let end = Offset(appended.last_offset.0 + 1);
                 let append = UncommittedAppend {
                     end,
@@ -155,13 +161,38 @@ impl UnacknowledgedAppends {
         if self.rejected_by.is_some_and(|deadline| deadline <= now) {
             self.reject_uncommitted(completed);
         }
-        if self.uncommitted.iter().all(|it| it.wait.deadline > now) {
+        // As in Kafka, the timeout does not apply to acks=1.
+        let is_late = |it: &DelayedProduce| it.acks == Acks::All && it.deadline <= now;
+        self.complete_if(is_late, Err(ErrorCode::RequestTimedOut), completed);
+    }
+
+    /// Appends with acks=1 no longer wait for followers.
+    pub(super) fn end_doubt(&mut self, completed: &mut Completed) {
+        self.complete_if(|it| it.acks == Acks::LeaderInDoubt, Ok(()), completed);
+    }
+
+    /// When the oldest append with acks=1 was written that waits for them.
+    pub(super) fn in_doubt_since(&self) -> Option<Instant> {
+        let mut all = self.uncommitted.iter();
+        Some(
+            all.find(|it| it.wait.acks == Acks::LeaderInDoubt)?
+                .written_at,
+        )
+    }
+
+    fn complete_if(
+        &mut self,
+        is_due: impl Fn(&DelayedProduce) -> bool,
+        result: Result<(), ErrorCode>,
+        completed: &mut Completed,
+    ) {
+        if !self.uncommitted.iter().any(|it| is_due(&it.wait)) {
             return;
         }
         for append in std::mem::take(&mut self.uncommitted) {
-            match append.wait.deadline > now {
-                true => self.uncommitted.push_back(append),
-                false => append.complete(Err(ErrorCode::RequestTimedOut), completed),
+            match is_due(&append.wait) {
+                true => append.complete(result, completed),
+                false => self.uncommitted.push_back(append),
             }
         }
     }

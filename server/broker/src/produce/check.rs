@@ -69,6 +69,7 @@ impl<'a> Checker<'a> {
             transactional_id: body.transactional_id.as_deref(),
             acks: match body.acks {
                 0 => Ok(Acks::None),
+                1 if shard.is_in_doubt.get() => Ok(Acks::LeaderInDoubt),
                 1 => Ok(Acks::Leader),
                 -1 => Ok(Acks::All),
                 _ => Err(ErrorCode::InvalidRequiredAcks),

@@ -147,6 +147,15 @@ impl ShardOutbox {
         }
     }
 
+    /// The same without waking that shard, see [`MailboxSender::try_send_quietly`]. Its timers wake it ten times a second.
+    pub fn post_quietly(self: &Rc<Self>, to: ShardId, message: ShardMessage) {
+        if self.backlog() > 0 {
+            self.post(to, message);
+        } else if let Err(full) = self.senders[to.0].try_send_quietly(message) {
+            self.post(to, full.0);
+        }
+    }
+
     /// The number of messages that wait for a full mailbox. Connections are not read in the meantime.
     pub fn backlog(&self) -> usize {
         self.backlog.get()

@@ -7,9 +7,11 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
 use controller::fail_over::{EarlyFencing, Evidence, Probe};
+use controller::image::MetadataImage;
 use protocol::ids::{BrokerEpoch, BrokerId};
 use protocol::messages::broker_heartbeat::ChiplogProbe;
 
+use super::SharedNodeState;
 use super::waiters::Waiters;
 
 /// How long a request with acks=0 or acks=1 keeps the broker from being fenced for silence.
@@ -21,6 +23,19 @@ static FENCINGS: [AtomicU64; Evidence::ALL.len()] = [const { AtomicU64::new(0) }
 /// The number of brokers that this process has fenced or unregistered for this evidence.
 pub fn fencings(evidence: Evidence) -> &'static AtomicU64 {
     &FENCINGS[evidence as usize]
+}
+
+/// Whether the controller may fence this broker for silence, since it has not recorded that the broker has producers
+/// with acks=1. An image with that record also has every earlier election. The doubt ends with the broker's session too,
+/// after which Kafka's timers allow an election as well.
+pub fn is_in_doubt(node: &SharedNodeState, image: &MetadataImage) -> bool {
+    let (Some(status), Some(settings)) = (node.kraft_broker(), &node.config.kraft) else {
+        return false;
+    };
+    let allowed = image.broker(node.broker_id).map(|it| it.early_fencing);
+    allowed == Some(EarlyFencing::IfEndedOrSilent)
+        && status.fail_over.watcher().is_some()
+        && (status.since_last_heartbeat()).is_some_and(|it| it < settings.session_timeout)
 }
 
 #[derive(Default)]

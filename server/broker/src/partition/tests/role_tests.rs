@@ -173,3 +173,32 @@ fn paused_appends_are_stored_only_if_the_leadership_stays() {
         assert_eq!(log.log_end_offset(), Offset(2));
     });
 }
+
+#[test]
+fn an_append_in_doubt_is_acknowledged_only_if_no_election_can_lose_it() {
+    run(async |directory| {
+        let both = [ME, OTHER];
+        let partition = open(directory, LogConfig::default(), &metadata(3, ME, &both));
+        let written = async || {
+            let produced = append(&partition, Acks::LeaderInDoubt);
+            append(&partition, Acks::Leader).error().await;
+            assert!(produced.is_waiting());
+            produced
+        };
+        let replicated = written().await;
+        fetched_by_other(&partition, 0, 2);
+        assert_eq!(replicated.error().await, ErrorCode::None);
+        let with_all = append(&partition, Acks::All);
+        let confirmed = written().await;
+        partition.end_doubt();
+        assert_eq!(confirmed.error().await, ErrorCode::None);
+        assert!(with_all.is_waiting());
+        let lost = written().await;
+        partition
+            .follow_metadata(ME, &metadata(4, OTHER, &both))
+            .await;
+        partition.end_doubt();
+        partition.expire(ring::timer::now() + Duration::from_secs(2));
+        assert_eq!(lost.error().await, ErrorCode::NotLeaderOrFollower);
+    });
+}
