@@ -8,6 +8,9 @@
 //! 5. `wait` decides whether that is enough. If not, a shard wakes the fetch when it has more, and step 3 is repeated.
 //! 6. `response` applies the limits, writes the response, and returns the session to the cache.
 //!
+//! A usual consumer, which waits for any record, takes two shortcuts. A shard that has more *pushes* its results instead of
+//! waking the fetch. And a shard from which the consumer has all records is neither woken nor waited for in step 3.
+//!
 //! A request needs no task, and a partition that has not changed no work. Large requests, and clients whose records must be
 //! converted, are served `in_steps`.
 
@@ -36,7 +39,7 @@ pub(crate) use self::params::FORMAT_2_SINCE;
 use self::params::FetchParams;
 use self::read_changes::{SessionPart, ShardRead};
 use self::session_cache::SessionCache;
-use self::wait::{Due, Fetch, Then};
+use self::wait::{Fetch, Then};
 use crate::authorizer::RequestAuthorizer;
 use crate::handlers::{ApiRow, Forwarding, Pass, RequestOrdering, Weight};
 use crate::request::ApiRequest;
@@ -65,7 +68,8 @@ pub struct Fetches {
     /// By the number of their session.
     parts: RefCell<TrustedKeyMap<u64, SessionPart>>,
     lists: Rc<Lists<Row>>,
-    deadlines: RefCell<BTreeSet<(Instant, Due)>>,
+    /// Each with the key of a fetch that waits.
+    deadlines: RefCell<BTreeSet<(Instant, usize)>>,
     /// When the shard's task looks at `deadlines` next.
     timer: Cell<Option<Instant>>,
     woken: Rc<Woken>,
@@ -82,13 +86,15 @@ struct Woken {
 }
 
 /// Identifies a running fetch on all shards.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 struct FetchId {
     shard: ShardId,
     /// In `running` there.
     key: usize,
     /// The number of its session, which no other session of the node has.
     session: u64,
+    /// Its number in that session.
+    number: u64,
 }
 
 /// What goes from one shard to another.

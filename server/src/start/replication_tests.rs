@@ -14,9 +14,11 @@ mod version_tests;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::fs;
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use broker::connection::ClientConnection;
@@ -85,6 +87,8 @@ struct TestNode {
     /// The first, which has all connections.
     shard: Rc<Shard>,
     shards: Vec<Rc<Shard>>,
+    /// Set to stop the other shards from reading their mailboxes.
+    are_others_paused: Rc<Cell<bool>>,
     connections: Rc<RefCell<Vec<Rc<ClientConnection>>>>,
     _directory: TempDir,
 }
@@ -163,7 +167,7 @@ impl TestNode {
         let channels = (0..node.config.num_shards.unwrap())
             .map(|_| ring::mailbox::channel(MAILBOX_MESSAGES_MAX));
         let (senders, mailboxes): (Vec<_>, Vec<_>) = channels.unzip();
-        let mut shards = Vec::new();
+        let (mut shards, are_others_paused) = (Vec::new(), Rc::new(Cell::new(false)));
         for (id, mailbox) in mailboxes.into_iter().enumerate() {
             let own = keys
                 .clone()
@@ -189,7 +193,14 @@ impl TestNode {
                 listeners: None,
             };
             let (shard, mailbox) = build(setup, None);
-            ring::spawn(drain(shard.clone(), mailbox));
+            let (mut drained, is_paused) = (
+                Box::pin(drain(shard.clone(), mailbox)),
+                are_others_paused.clone(),
+            );
+            ring::spawn(poll_fn(move |context| match id > 0 && is_paused.get() {
+                true => Poll::Pending,
+                false => drained.as_mut().poll(context),
+            }));
             shards.push(shard);
         }
         let shard = shards[0].clone();
@@ -199,6 +210,7 @@ impl TestNode {
         TestNode {
             shard,
             shards,
+            are_others_paused,
             connections,
             _directory: directory,
         }

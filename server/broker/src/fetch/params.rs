@@ -37,6 +37,8 @@ pub struct FetchParams {
     pub read: ReadParams,
     pub min_bytes: u64,
     pub deadline: Instant,
+    /// Whether shards may push their results. They do that outside of any request, so no quota would count the time.
+    pub allows_push: bool,
 }
 
 /// The session fields of a request.
@@ -99,9 +101,11 @@ impl FetchParams {
                 _ => FirstBatch::Whole,
             },
         };
+        let min_bytes = (body.min_bytes.max(0) as u64).min(max_bytes as u64);
         FetchParams {
             read,
-            min_bytes: (body.min_bytes.max(0) as u64).min(max_bytes as u64),
+            min_bytes,
+            allows_push: replica < 0 && min_bytes == 1 && shard.quotas.measured_time().is_none(),
             deadline: ring::timer::now() + Duration::from_millis(body.max_wait_ms.max(0) as u64),
         }
     }

@@ -1,19 +1,18 @@
 //! A session's part on a shard that owns some of its partitions. It keeps the client's fetch offsets, and reads only the
 //! partitions that are named or have changed (`partition/changes`).
 //!
-//! Invariant: a partition stays marked while it has records or an error for the client, so each read returns all of these.
+//! Invariants: a partition stays marked while it has records or an error for the client, so each read returns all of these.
+//! A push removes no mark, so its results may be dropped if its fetch has ended meanwhile.
 
 use std::rc::Rc;
-use std::time::{Duration, Instant};
 
 use engine::log::Log;
 use node::metrics::topics::SessionFetchCounter;
 use protocol::error::ErrorCode;
 
-use super::wait::Due;
 use super::{FetchId, Fetches, Row};
 use crate::partition::Partition;
-use crate::partition::changes::{Changes, Needed, Reader};
+use crate::partition::changes::{Changes, Needed, Reader, Version};
 use crate::partition::fetch_watcher::FetchWatcher;
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::{
@@ -21,9 +20,6 @@ use crate::shard_requests::fetch_records::{
     RemoteBudget,
 };
 use crate::shard_requests::readable_replicas::ReadableReplicas;
-
-/// A write to the page cache takes much less, unless its disk stalls.
-const WRITE_WAIT_MAX: Duration = Duration::from_millis(1);
 
 /// A slot of the part, and what it has from now on.
 pub type Change = (u32, Option<Wanted>);
@@ -48,6 +44,14 @@ pub struct ShardRead {
     pub min_bytes: u64,
     /// If the fetch may wait: this part's share of what it needs.
     pub wake_after: Option<Needed>,
+    /// Whether the part then pushes its results.
+    pub may_push: bool,
+    /// The fetch does not wait for these results.
+    pub is_push: bool,
+    /// The client has all that the part had in this version. The part then keeps the read until it has results to push.
+    pub client_version: Option<Version>,
+    /// That of the results.
+    pub version: Option<Version>,
     /// Each with its entry and that entry's byte limit.
     pub results: Vec<(u32, usize, LogReadResult)>,
     /// The number of appends since the last read, see [`replication::fetch_linger`].
@@ -57,6 +61,8 @@ pub struct ShardRead {
 pub struct SessionPart {
     /// The last that has read.
     fetch: FetchId,
+    index: usize,
+    may_push: bool,
     params: ReadParams,
     slots: Vec<Slot>,
     count: usize,
@@ -64,8 +70,8 @@ pub struct SessionPart {
     marked: Vec<u32>,
     counter: SessionFetchCounter,
     remote: RemoteBudget,
-    /// A read that waits for a write, and until when.
-    parked: Option<(Box<ShardRead>, Instant)>,
+    /// For the next push.
+    spare: Option<Box<ShardRead>>,
 }
 
 #[derive(Default)]
@@ -79,53 +85,20 @@ struct Slot {
 type ColdReads = Vec<(usize, Box<ColdRead>)>;
 
 impl Fetches {
-    pub(super) fn read_for(self: &Rc<Self>, shard: &Rc<Shard>, read: Box<ShardRead>) {
-        if let Some(read) = self.park_during_write(read) {
-            self.read(shard, read);
-        }
-    }
-
-    /// A consumer's fetch that another shard has woken waits for the rest of the produce request that woke it. The
-    /// shards end their writes at slightly different times, and the client would send a fetch for each.
-    fn park_during_write(&self, read: Box<ShardRead>) -> Option<Box<ShardRead>> {
-        let (mut parts, session) = (self.parts.borrow_mut(), read.fetch.session);
-        let Some(SessionPart {
-            changes, parked, ..
-        }) = parts.get_mut(&session)
-        else {
-            return Some(read);
-        };
-        let is_awaited = read.attempt == ReadAttempt::Repeated && changes.needed.get().is_some();
-        if !is_awaited || !changes.expects_commit.take() || changes.reader.get().reads_to_end {
-            return Some(read);
-        }
-        let until = ring::timer::now() + WRITE_WAIT_MAX;
-        changes.needed.set(Some(Needed::ANY));
-        *parked = Some((read, until));
-        self.set_deadline(until, Due::Parked(session));
-        None
-    }
-
-    /// A part has got what its fetch lacks, or its parked read is due.
-    pub(super) fn on_part_woken(self: &Rc<Self>, shard: &Rc<Shard>, session: u64) {
-        let part =
-            (self.parts.borrow_mut().get_mut(&session)).map(|it| (it.fetch, it.parked.take()));
-        match part {
-            None => {}
-            Some((_, Some((read, until)))) => {
-                self.clear_deadline(until, Due::Parked(session));
-                self.read(shard, read);
-            }
-            Some((fetch, None)) if fetch.shard == self.id => self.wake(shard, fetch),
-            Some((fetch, None)) => self.lists.add(fetch.shard, Row::Wake(fetch)),
-        }
-    }
-
     /// Only a read that needs files gets a task.
-    fn read(self: &Rc<Self>, shard: &Rc<Shard>, mut read: Box<ShardRead>) {
+    pub(super) fn read_for(self: &Rc<Self>, shard: &Rc<Shard>, mut read: Box<ShardRead>) {
         let mut parts = self.parts.borrow_mut();
         let part = (parts.entry(read.fetch.session)).or_insert_with(|| self.new_part(&read));
-        part.update(shard, &mut read);
+        part.update(&mut read);
+        if let Some(version) = read.client_version.take() {
+            match part.changes.has_changed_since(&version) {
+                true => part.changes.wake(),
+                false => part.forget_marks(),
+            }
+            part.counter.on_fetch(part.count);
+            part.spare = Some(read);
+            return;
+        }
         let cold = part.read_marked(shard, &mut read);
         if cold.is_empty() {
             read.count_found(&part.changes);
@@ -140,6 +113,21 @@ impl Fetches {
             read.count_found(&changes);
             this.deliver(&shard, read);
         });
+    }
+
+    /// A part has got what its fetch lacks.
+    pub(super) fn on_part_woken(self: &Rc<Self>, shard: &Rc<Shard>, session: u64) {
+        let mut parts = self.parts.borrow_mut();
+        let Some(part) = parts.get_mut(&session) else {
+            return;
+        };
+        let (fetch, pushed) = (part.fetch, part.read_to_push(shard));
+        drop(parts);
+        match pushed {
+            Some(read) => self.deliver(shard, read),
+            None if fetch.shard == self.id => self.wake(shard, fetch),
+            None => self.lists.add(fetch.shard, Row::Wake(fetch)),
+        }
     }
 
     fn deliver(self: &Rc<Self>, shard: &Rc<Shard>, read: Box<ShardRead>) {
@@ -158,6 +146,8 @@ impl Fetches {
         changes.reader.set(reader_of(&read.params));
         SessionPart {
             fetch: read.fetch,
+            index: read.part,
+            may_push: false,
             params: read.params.clone(),
             slots: Vec::new(),
             count: 0,
@@ -165,7 +155,7 @@ impl Fetches {
             marked: Vec::new(),
             counter: SessionFetchCounter::default(),
             remote: RemoteBudget::default(),
-            parked: None,
+            spare: None,
         }
     }
 
@@ -175,9 +165,9 @@ impl Fetches {
 }
 
 impl SessionPart {
-    /// Applies the changes of a request. Each partition that it names is read.
-    fn update(&mut self, shard: &Shard, read: &mut ShardRead) {
-        self.fetch = read.fetch;
+    /// Applies the changes of a request, and marks the partitions that it names.
+    fn update(&mut self, read: &mut ShardRead) {
+        (self.fetch, self.may_push) = (read.fetch, read.may_push);
         // Another limit changes nothing for a partition without records.
         self.params.max_bytes = read.params.max_bytes;
         if self.params != read.params {
@@ -196,21 +186,36 @@ impl SessionPart {
                 None => self.detach(slot),
             }
         }
-        self.changes.take(&mut self.marked);
-        for at in 0..self.marked.len() {
-            self.attach(shard, self.marked[at]);
-        }
-        if read.attempt == ReadAttempt::First {
-            self.counter.on_fetch(self.count);
-        }
         // Set before the read, so that bytes which arrive during a read from disk are counted.
         read.appends = self.changes.appends.take();
         self.changes.needed.set(read.wake_after);
-        self.remote = RemoteBudget::default();
+    }
+
+    /// The client has all that the marked partitions have.
+    fn forget_marks(&mut self) {
+        self.changes.take(&mut self.marked);
+        (self.marked.drain(..)).for_each(|slot| self.changes.on_read(slot));
+    }
+
+    /// `None` if the fetch has to be woken instead: a read of files or of the store costs too much for a push, which may
+    /// come too late.
+    fn read_to_push(&mut self, shard: &Shard) -> Option<Box<ShardRead>> {
+        if !self.may_push || self.remote.watcher.is_some() {
+            return None;
+        }
+        let new = || ShardRead::new(self.fetch, self.index, &self.params);
+        let mut read = self.spare.take().unwrap_or_else(new);
+        (read.fetch, read.attempt, read.is_push) = (self.fetch, ReadAttempt::Repeated, true);
+        self.read_marked(shard, &mut read)
+            .is_empty()
+            .then_some(read)
     }
 
     fn read_marked(&mut self, shard: &Shard, read: &mut ShardRead) -> ColdReads {
         let (mut marked, mut cold_reads) = (std::mem::take(&mut self.marked), ColdReads::new());
+        self.changes.take(&mut marked);
+        marked.iter().for_each(|slot| self.attach(shard, *slot));
+        self.remote = RemoteBudget::default();
         if shard.node.remote.is_some() {
             let place = |slot: &u32| self.slots[*slot as usize].wanted.map(|it| it.place);
             marked.sort_unstable_by_key(place);
@@ -235,13 +240,15 @@ impl SessionPart {
             // The result has what the read itself has changed.
             self.changes.on_read(slot);
             let is_done = requested.fetch_offset == result.upper_bound && !result.is_urgent();
-            if !is_done || !partition.is_ok_and(|it| self.is_in_sync(&it)) {
+            if !is_done || read.is_push || !partition.is_ok_and(|it| self.is_in_sync(&it)) {
                 self.changes.mark(slot);
             }
             (read.results).push((wanted.entry, requested.max_bytes, result));
         }
         self.marked = marked;
+        read.version = Some(self.changes.end_read());
         if read.attempt == ReadAttempt::First {
+            self.counter.on_fetch(self.count);
             self.changes.last_fetch.set(Some(ring::timer::now()));
         }
         cold_reads
@@ -312,6 +319,10 @@ impl ShardRead {
             changes: Vec::new(),
             min_bytes: 0,
             wake_after: None,
+            may_push: false,
+            is_push: false,
+            client_version: None,
+            version: None,
             results: Vec::new(),
             appends: 0,
         })

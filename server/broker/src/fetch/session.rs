@@ -18,15 +18,19 @@ use super::authorization::denial_of;
 use super::read_changes::{Change, ShardRead, Wanted};
 use super::{Fetches, Row};
 use crate::authorizer::RequestAuthorizer;
+use crate::partition::changes::Version;
 use crate::shard::routes::TopicRoute;
 use crate::shard::{Shard, ShardId};
-use crate::shard_requests::fetch_records::{LogReadResult, PartitionToFetch};
+use crate::shard_requests::fetch_records::{LogReadResult, PartitionToFetch, ReadParams};
 
 /// An idle session does not keep the memory that its busiest fetch has needed.
 const ROOM_PER_CHANGE: usize = 32;
 
 pub struct Session {
     pub number: u64,
+    /// The number of its fetches, and the parameters of the last one.
+    fetch_count: u64,
+    params: Option<ReadParams>,
     pub topics: Slab<Topic>,
     topic_keys: HashMap<TopicName, u32>,
     pub entries: Slab<Entry>,
@@ -69,6 +73,8 @@ pub struct Entry {
     sent: Option<(Offset, Offset)>,
     /// Its index in `reads`.
     read: Option<u32>,
+    /// If its last read had records: the fetch offset with which the client shows that it has all of them.
+    readable_end: Option<Offset>,
 }
 
 pub struct Part {
@@ -78,12 +84,23 @@ pub struct Part {
     pub changes: Vec<Change>,
     /// The last read, for its lists.
     pub read: Option<Box<ShardRead>>,
+    /// `None` once a request has changed anything but continuing after the records of that read.
+    progress: Option<Progress>,
+}
+
+/// How much of a part's last read the client has.
+struct Progress {
+    version: Version,
+    /// The number of partitions with an error, or with records that the client has not fetched past.
+    lacking: usize,
 }
 
 impl Session {
     pub fn new(fetches: Weak<Fetches>, number: u64, routes_version: u64) -> Box<Session> {
         Box::new(Session {
             number,
+            fetch_count: 0,
+            params: None,
             topics: Slab::new(),
             topic_keys: HashMap::new(),
             entries: Slab::new(),
@@ -128,13 +145,17 @@ impl Session {
                     slot: None,
                     sent: None,
                     read: None,
+                    readable_end: None,
                 }) as u32
             });
             let entry = &mut self.entries[key as usize];
             // A follower drops a response that arrives after its new epoch has begun.
             if entry.wanted.current_leader_epoch != wanted.current_leader_epoch {
-                entry.sent = None;
+                (entry.sent, entry.readable_end) = (None, None);
             }
+            // Any other request needs a read, which also checks the epoch of the client's last record.
+            let is_compared = wanted.last_fetched_epoch.0 >= 0;
+            (entry.readable_end).take_if(|end| *end != wanted.fetch_offset || is_compared);
             wanted.key = entry.wanted.key;
             entry.wanted = wanted;
             self.named.push(key);
@@ -228,6 +249,7 @@ impl Session {
                 slots: Slab::new(),
                 changes: Vec::new(),
                 read: None,
+                progress: None,
             }));
             (part as u32, self.parts[part].slots.insert(()) as u32)
         });
@@ -237,12 +259,19 @@ impl Session {
             place: entry.place,
             partition: entry.wanted,
         };
-        self.parts[part as usize].changes.push((slot, Some(wanted)));
+        let part = &mut self.parts[part as usize];
+        part.changes.push((slot, Some(wanted)));
+        match (entry.readable_end.take(), &mut part.progress) {
+            (Some(_), Some(progress)) if progress.lacking > 0 => progress.lacking -= 1,
+            (_, progress) => *progress = None,
+        }
     }
 
     fn leave_part(&mut self, key: u32) {
-        if let Some((part, slot)) = self.entries[key as usize].slot.take() {
+        let entry = &mut self.entries[key as usize];
+        if let Some((part, slot)) = entry.slot.take() {
             let part = &mut self.parts[part as usize];
+            (entry.readable_end, part.progress) = (None, None);
             part.slots.remove(slot as usize);
             part.changes.push((slot, None));
         }
@@ -253,8 +282,37 @@ impl Session {
         self.parts.iter().filter(|it| !it.slots.is_empty()).count()
     }
 
+    /// Counts a fetch, and returns its number.
+    pub fn begin_fetch(&mut self, params: &ReadParams) -> u64 {
+        if self.params.as_ref() != Some(params) {
+            self.params = Some(params.clone());
+            self.parts.iter_mut().for_each(|it| it.progress = None);
+        }
+        self.fetch_count += 1;
+        self.fetch_count
+    }
+
+    /// Takes the results of a part.
+    pub fn add_reads(&mut self, mut read: Box<ShardRead>) {
+        let mut lacking = 0;
+        for (key, _, result) in read.results.drain(..) {
+            let entry = &mut self.entries[key as usize];
+            let is_plain = result.error == ErrorCode::None && !result.is_urgent();
+            let has_records = entry.wanted.fetch_offset != result.upper_bound;
+            entry.readable_end = (is_plain && has_records).then_some(result.upper_bound);
+            lacking += usize::from(!is_plain || has_records);
+            self.add_read(key, result);
+        }
+        let part = &mut self.parts[read.part];
+        part.progress = read
+            .version
+            .take()
+            .map(|version| Progress { version, lacking });
+        part.read = Some(read);
+    }
+
     /// Replaces an earlier result of the same entry.
-    pub fn add_read(&mut self, key: u32, read: LogReadResult) {
+    fn add_read(&mut self, key: u32, read: LogReadResult) {
         let entry = &mut self.entries[key as usize];
         match entry.read {
             Some(at) => self.reads[at as usize].1 = read,
@@ -330,7 +388,7 @@ impl Drop for Session {
         for part in &self.parts {
             match part.owner == fetches.id {
                 true => fetches.end_part(self.number),
-                false => (fetches.lists).add_unhurried(part.owner, Row::EndSession(self.number)),
+                false => (fetches.lists).send_quietly(part.owner, Row::EndSession(self.number)),
             }
         }
     }
@@ -390,6 +448,14 @@ impl Topic {
     }
 }
 
+impl Part {
+    /// The version of its last read, if the client has all of that.
+    pub fn client_version(&self) -> Option<&Version> {
+        let progress = self.progress.as_ref()?;
+        (progress.lacking == 0).then_some(&progress.version)
+    }
+}
+
 impl Entry {
     /// Whether the client must get this result.
     pub fn is_news(&self, read: &LogReadResult) -> bool {
@@ -411,6 +477,7 @@ mod tests {
             slots: Slab::new(),
             changes: Vec::with_capacity(10_000),
             read: None,
+            progress: None,
         });
         let room = |it: &Session| [it.reads.capacity(), it.parts[0].changes.capacity()];
         session.clear_reads(5_000);

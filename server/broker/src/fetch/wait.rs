@@ -16,6 +16,7 @@ use ring::event::{OneshotSender, first_of};
 
 use super::params::FetchParams;
 use super::read_changes::ShardRead;
+use super::session::Part;
 use super::session_cache::OpenSession;
 use super::{FetchId, Fetches, Row, response};
 use crate::partition::changes::Needed;
@@ -23,9 +24,14 @@ use crate::request::ApiRequest;
 use crate::request::response_queue::{PendingResponse, ResponseQueue};
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::ReadAttempt;
+use crate::shard_requests::readable_replicas::ReadableReplicas;
 use crate::shard_requests::remote_reads::{ERROR_DELAY, StoreWait};
 
+/// A write to the page cache takes much less, unless its disk stalls.
+const WRITE_WAIT_MAX: Duration = Duration::from_millis(1);
+
 pub struct Fetch {
+    id: FetchId,
     session: OpenSession,
     params: FetchParams,
     then: Then,
@@ -33,13 +39,14 @@ pub struct Fetch {
     missing: usize,
     /// The parts of this round wake the fetch.
     may_wait: bool,
-    /// One has done so during the round.
+    /// One has done so, or has pushed its results, since the round began.
     is_woken: bool,
     waiting: Option<(Instant, DelayedFetchTime)>,
     waited: Duration,
     /// The appends since a follower's last response.
     appends: u32,
     store_needed_since: Option<Instant>,
+    writes_awaited_since: Option<Instant>,
 }
 
 /// What happens with the results.
@@ -50,98 +57,97 @@ pub enum Then {
     Return(OneshotSender<(OpenSession, Duration)>),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Due {
-    /// By its key.
-    Fetch(usize),
-    /// The read of a part, by the number of its session.
-    Parked(u64),
-}
-
 impl Fetches {
     pub(super) fn start(
         self: &Rc<Self>,
         shard: &Rc<Shard>,
-        session: OpenSession,
+        mut session: OpenSession,
         params: FetchParams,
         then: Then,
     ) -> FetchId {
-        let number = session.number;
-        let may_wait = params.min_bytes > 0 && ring::timer::now() < params.deadline;
-        let key = self.running.borrow_mut().insert(Fetch {
+        let id = FetchId {
+            shard: self.id,
+            key: self.running.borrow().vacant_key(),
+            session: session.number,
+            number: session.begin_fetch(&params.read),
+        };
+        self.running.borrow_mut().insert(Fetch {
+            id,
+            may_wait: params.min_bytes > 0 && ring::timer::now() < params.deadline,
             session,
             params,
             then,
             missing: 0,
-            may_wait,
             is_woken: false,
             waiting: None,
             waited: Duration::ZERO,
             appends: 0,
             store_needed_since: None,
+            writes_awaited_since: None,
         });
-        self.begin_round(shard, key, ReadAttempt::First);
-        self.id_of(key, number)
-    }
-
-    fn id_of(&self, key: usize, session: u64) -> FetchId {
-        let shard = self.id;
-        FetchId {
-            shard,
-            key,
-            session,
-        }
+        self.begin_round(shard, id.key, ReadAttempt::First);
+        id
     }
 
     fn begin_round(self: &Rc<Self>, shard: &Rc<Shard>, key: usize, attempt: ReadAttempt) {
         let mut running = self.running.borrow_mut();
         let (fetch, mut own) = (&mut running[key], None);
-        let id = self.id_of(key, fetch.session.number);
         // One of several shards is expected to contribute only its share.
         let shares = fetch.session.shard_count().max(1);
         let appends = fetch.linger().map_or(0, |(_, missing)| missing);
+        let (id, params) = (fetch.id, &fetch.params);
         let wake_after = fetch.may_wait.then_some(Needed {
-            bytes: fetch.params.min_bytes.div_ceil(shares as u64),
+            bytes: params.min_bytes.div_ceil(shares as u64),
             appends: appends.div_ceil(shares as u32),
         });
+        let may_skip = params.allows_push && fetch.may_wait && attempt == ReadAttempt::First;
         for (index, part) in fetch.session.parts.iter_mut().enumerate() {
             if part.slots.is_empty() && part.changes.is_empty() {
                 continue;
             }
-            let new = || ShardRead::new(id, index, &fetch.params.read);
+            let new = || ShardRead::new(id, index, &params.read);
             let mut read = part.read.take().unwrap_or_else(new);
             (read.fetch, read.attempt, read.wake_after) = (id, attempt, wake_after);
-            (read.params, read.min_bytes) = (fetch.params.read.clone(), fetch.params.min_bytes);
+            (read.params, read.min_bytes) = (params.read.clone(), params.min_bytes);
+            (read.may_push, read.is_push) = (params.allows_push, false);
             std::mem::swap(&mut read.changes, &mut part.changes);
-            fetch.missing += 1;
-            match part.owner == self.id {
-                true => own = Some(read),
-                false => self.lists.add(part.owner, Row::Read(read)),
+            let known = (part.client_version()).filter(|it| may_skip && it.is_current());
+            read.client_version = known.cloned();
+            fetch.missing += usize::from(known.is_none());
+            match known {
+                _ if part.owner == self.id => own = Some(read),
+                None => self.lists.add(part.owner, Row::Read(read)),
+                Some(version) => {
+                    self.lists.send_quietly(part.owner, Row::Read(read));
+                    // After a change in between, that shard may have begun to sleep without the read.
+                    if !version.is_current() {
+                        shard.wake(part.owner);
+                    }
+                }
             }
         }
-        let missing = fetch.missing;
+        let is_complete = fetch.missing == 0;
         drop(running);
-        match own {
-            Some(read) => self.read_for(shard, read),
-            None if missing == 0 => self.end_round(shard, key),
-            None => {}
+        own.into_iter().for_each(|read| self.read_for(shard, read));
+        if is_complete {
+            self.end_round(shard, key);
         }
     }
 
     /// A part has read.
-    pub(super) fn on_read(self: &Rc<Self>, shard: &Rc<Shard>, mut read: Box<ShardRead>) {
+    pub(super) fn on_read(self: &Rc<Self>, shard: &Rc<Shard>, read: Box<ShardRead>) {
         let (mut running, id) = (self.running.borrow_mut(), read.fetch);
-        let fetch = running.get_mut(id.key);
-        let Some(fetch) = fetch.filter(|it| it.session.number == id.session) else {
-            return; // Its connection has ended.
+        let Some(fetch) = running.get_mut(id.key).filter(|it| it.id == id) else {
+            return; // Its connection has ended, or it has responded before this push.
         };
-        for (entry, _, result) in read.results.drain(..) {
-            fetch.session.add_read(entry, result);
+        if read.is_push {
+            self.end_wait(fetch);
+            fetch.is_woken = true;
+        } else {
+            fetch.appends = fetch.appends.saturating_add(read.appends);
+            fetch.missing -= 1;
         }
-        fetch.appends = fetch.appends.saturating_add(read.appends);
-        let part = read.part;
-        fetch.session.parts[part].read = Some(read);
-        fetch.missing -= 1;
+        fetch.session.add_reads(read);
         if fetch.missing == 0 {
             drop(running);
             self.end_round(shard, id.key);
@@ -152,18 +158,18 @@ impl Fetches {
         let mut running = self.running.borrow_mut();
         let (fetch, now) = (&mut running[key], ring::timer::now());
         let until = fetch.waits_until(shard, now);
-        match until.filter(|it| now < *it && !shard.is_stopping()) {
-            Some(until) if fetch.may_wait && !fetch.is_woken => {
+        match until.filter(|_| !shard.is_stopping()) {
+            Some(until) if now < until && fetch.may_wait && !fetch.is_woken => {
                 fetch.session.drop_records();
-                fetch.waiting = Some((until, DelayedFetchTime::begin()));
-                self.set_deadline(until, Due::Fetch(key));
+                self.begin_wait(fetch, until);
             }
-            Some(_) => {
+            Some(until) if now < until => {
                 (fetch.may_wait, fetch.is_woken) = (true, false);
                 drop(running);
                 self.begin_round(shard, key, ReadAttempt::Repeated);
             }
-            None => {
+            Some(_) if let Some(until) = fetch.awaits_writes(now) => self.begin_wait(fetch, until),
+            _ => {
                 let fetch = running.remove(key);
                 drop(running);
                 fetch.finish(shard, now);
@@ -173,8 +179,7 @@ impl Fetches {
 
     /// Lets a fetch read again, if it still runs.
     pub(super) fn wake(self: &Rc<Self>, shard: &Rc<Shard>, id: FetchId) {
-        let has_session = |it: &Fetch| it.session.number == id.session;
-        if self.running.borrow().get(id.key).is_some_and(has_session) {
+        if (self.running.borrow().get(id.key)).is_some_and(|it| it.id == id) {
             self.resume(shard, id.key);
         }
     }
@@ -182,12 +187,10 @@ impl Fetches {
     fn resume(self: &Rc<Self>, shard: &Rc<Shard>, key: usize) {
         let mut running = self.running.borrow_mut();
         let fetch = &mut running[key];
-        let Some((until, time)) = fetch.waiting.take() else {
+        if !self.end_wait(fetch) {
             fetch.is_woken = true;
             return;
-        };
-        self.clear_deadline(until, Due::Fetch(key));
-        fetch.waited += time.end();
+        }
         // Otherwise this round is expected to be the last, and no part should wake the fetch after its response.
         fetch.may_wait = fetch.params.min_bytes > 1 || fetch.linger().is_some();
         let quotas = match &fetch.then {
@@ -200,16 +203,27 @@ impl Fetches {
         });
     }
 
-    pub(super) fn set_deadline(&self, at: Instant, due: Due) {
-        self.deadlines.borrow_mut().insert((at, due));
-        if self.timer.get().is_none_or(|timer| at < timer) {
-            self.timer.set(Some(at));
+    fn begin_wait(&self, fetch: &mut Fetch, until: Instant) {
+        fetch.waiting = Some((until, DelayedFetchTime::begin()));
+        self.deadlines.borrow_mut().insert((until, fetch.id.key));
+        if self.timer.get().is_none_or(|timer| until < timer) {
+            self.timer.set(Some(until));
             self.woken.added.notify();
         }
     }
 
-    pub(super) fn clear_deadline(&self, at: Instant, due: Due) {
-        self.deadlines.borrow_mut().remove(&(at, due));
+    /// Returns whether the fetch was waiting.
+    fn end_wait(&self, fetch: &mut Fetch) -> bool {
+        let Some((until, time)) = fetch.waiting.take() else {
+            return false;
+        };
+        self.deadlines.borrow_mut().remove(&(until, fetch.id.key));
+        fetch.waited += time.end();
+        // The timer for the writes is about to fire, and would wake the shard for nothing.
+        if self.timer.get() == Some(until) && fetch.writes_awaited_since.is_some() {
+            self.woken.added.notify();
+        }
+        true
     }
 
     pub(super) async fn wake_forever(self: Rc<Self>, shard: Rc<Shard>) {
@@ -223,19 +237,16 @@ impl Fetches {
             for session in sessions.drain(..) {
                 self.on_part_woken(&shard, session);
             }
-            while let Some(due) = self.pop_due(&shard) {
-                match due {
-                    Due::Fetch(key) => self.resume(&shard, key),
-                    Due::Parked(session) => self.on_part_woken(&shard, session),
-                }
+            while let Some(key) = self.pop_due(&shard) {
+                self.resume(&shard, key);
             }
         }
     }
 
-    fn pop_due(&self, shard: &Shard) -> Option<Due> {
+    fn pop_due(&self, shard: &Shard) -> Option<usize> {
         let mut deadlines = self.deadlines.borrow_mut();
         let is_due = deadlines.first()?.0 <= ring::timer::now() || shard.is_stopping();
-        is_due.then(|| deadlines.pop_first())?.map(|(_, due)| due)
+        is_due.then(|| deadlines.pop_first())?.map(|(_, key)| key)
     }
 
     /// The number of fetches that wait.
@@ -251,13 +262,13 @@ impl Fetches {
 
     /// Drops the fetch of a task, if it still runs.
     pub(super) fn cancel(&self, id: FetchId) {
-        self.remove(|it| it.session.number == id.session && matches!(it.then, Then::Return(_)));
+        self.remove(|it| it.id == id);
     }
 
     fn remove(&self, selects: impl Fn(&Fetch) -> bool) {
-        self.running.borrow_mut().retain(|key, fetch| {
-            if let Some((until, _)) = fetch.waiting.as_ref().filter(|_| selects(fetch)) {
-                self.clear_deadline(*until, Due::Fetch(key));
+        self.running.borrow_mut().retain(|_, fetch| {
+            if selects(fetch) {
+                self.end_wait(fetch);
             }
             !selects(fetch)
         });
@@ -295,7 +306,21 @@ impl Fetch {
         }
     }
 
-    /// The same for a fetch that would wait until `otherwise` if no partition needed the store.
+    /// A fetch that a push has completed waits for the rest of the produce request that caused it. The shards end their
+    /// writes at slightly different times, and the client would send a fetch for each.
+    fn awaits_writes(&mut self, now: Instant) -> Option<Instant> {
+        let will_push = |it: &Part| it.client_version().is_some_and(|it| !it.is_current());
+        // Every fetch of a follower changes the version of a consumer that may be redirected.
+        let is_redirectable = matches!(self.params.read.replicas, ReadableReplicas::Near(_));
+        let expects_pushes = self.params.allows_push && self.may_wait && !is_redirectable;
+        if !expects_pushes || !self.is_woken || !self.session.parts.iter().any(will_push) {
+            return None;
+        }
+        let until = *self.writes_awaited_since.get_or_insert(now) + WRITE_WAIT_MAX;
+        Some(until.min(self.params.deadline)).filter(|until| now < *until)
+    }
+
+    /// [`Self::waits_until`] for a fetch that would wait until `otherwise` if no partition needed the store.
     fn store_wait_until(
         &mut self,
         shard: &Shard,

@@ -1,11 +1,15 @@
 //! Marks the partitions of a fetch session that may have changed, so that a fetch reads only these (KIP-227), and wakes
 //! the fetch that waits for them. A session may have thousands of partitions of which few change.
 //!
-//! Belongs to the shard that owns the partitions. Invariant: reading a partition without a mark would return what it
-//! returned last, and would tell its leader nothing new.
+//! Belongs to the shard that owns the partitions. Other shards see only whether a [`Version`] is current.
+//!
+//! Invariant: reading a partition without a mark would return what it returned last, and would tell its leader nothing new.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::time::Instant;
 
 use protocol::ids::BrokerId;
@@ -21,12 +25,22 @@ pub struct Changes {
     pub appends: Cell<u32>,
     /// When a follower last fetched.
     pub last_fetch: Cell<Option<Instant>>,
-    /// A write is in progress whose records need no other replica to be committed.
-    pub expects_commit: Cell<bool>,
+    /// Increased once after each read, when a partition changes or is about to.
+    version: Arc<AtomicU64>,
+    is_increased: Cell<bool>,
+    /// The version in which a partition last changed.
+    changed_in: Cell<u64>,
     /// What the waiting fetch still lacks. `None` once it is woken.
     pub needed: Cell<Option<Needed>>,
     /// Must not use a partition.
     wake: Box<dyn Fn()>,
+}
+
+/// The state of a session's partitions at one read.
+#[derive(Clone)]
+pub struct Version {
+    number: u64,
+    current: Arc<AtomicU64>,
 }
 
 /// Who reads, as far as that decides what is a change.
@@ -46,13 +60,6 @@ pub struct Needed {
     pub appends: u32,
 }
 
-impl Needed {
-    pub const ANY: Needed = Needed {
-        bytes: 1,
-        appends: 0,
-    };
-}
-
 /// A partition's place in a session.
 pub struct Subscription {
     pub changes: Rc<Changes>,
@@ -68,7 +75,9 @@ impl Changes {
             marked: RefCell::default(),
             appends: Cell::new(0),
             last_fetch: Cell::new(None),
-            expects_commit: Cell::new(false),
+            version: Arc::default(),
+            is_increased: Cell::new(false),
+            changed_in: Cell::new(0),
             needed: Cell::new(None),
             wake: Box::new(wake),
         })
@@ -93,10 +102,30 @@ impl Changes {
         self.is_marked.borrow_mut()[slot as usize] = false;
     }
 
+    /// Returns the version of the read that has just ended. The next change increases it.
+    pub fn end_read(&self) -> Version {
+        self.is_increased.set(false);
+        Version {
+            number: self.version.load(Relaxed),
+            current: self.version.clone(),
+        }
+    }
+
+    pub fn has_changed_since(&self, version: &Version) -> bool {
+        self.changed_in.get() > version.number
+    }
+
     /// Wakes the fetch, whatever it lacks.
     pub fn wake(&self) {
         if self.needed.take().is_some() {
             (self.wake)();
+        }
+    }
+
+    /// A partition has changed, or a write has begun that will change it.
+    pub(super) fn increase_version(&self) {
+        if !self.is_increased.replace(true) {
+            self.version.fetch_add(1, SeqCst);
         }
     }
 
@@ -114,9 +143,19 @@ impl Changes {
     }
 }
 
+impl Version {
+    /// False once a partition has changed or is about to change, and so before its producer gets a response.
+    pub fn is_current(&self) -> bool {
+        self.current.load(SeqCst) == self.number
+    }
+}
+
 impl Subscription {
     pub(super) fn mark(&self) {
-        self.changes.mark(self.slot);
+        let changes = &self.changes;
+        changes.increase_version();
+        changes.changed_in.set(changes.version.load(Relaxed));
+        changes.mark(self.slot);
     }
 
     /// Reports a follower's last fetch to a leader that has not seen it, because nothing had changed.

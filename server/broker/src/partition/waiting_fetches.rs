@@ -47,7 +47,9 @@ impl Partition {
 impl WaitingFetches {
     /// A write is about to begin whose records will be committed when it ends.
     pub(super) fn expect_commit(&self) {
-        (self.sessions.iter()).for_each(|it| it.changes.expects_commit.set(true));
+        self.sessions
+            .iter()
+            .for_each(|it| it.changes.increase_version());
     }
 
     /// The log has grown by `appends` appends with `bytes` bytes.
@@ -69,7 +71,6 @@ impl WaitingFetches {
         self.watchers.iter().for_each(|it| it.on_more(bytes));
         for session in &self.sessions {
             session.mark();
-            session.changes.expects_commit.set(false);
             if !session.changes.reader.get().reads_to_end {
                 session.changes.on_more(0, bytes);
             }

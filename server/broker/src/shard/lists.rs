@@ -3,19 +3,16 @@
 //! The receiver keeps the emptied list for its own rows, so lists go back and forth. Invariant: the rows for one shard
 //! keep their order. A message of `messaging` may overtake them.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
-use std::time::Duration;
 
 use node::quota::request_time::RequestTimeNotYetCharged;
 use node::quota::shard_quotas::ShardQuotas;
 use ring::event::LocalNotify;
 
-use super::messaging::ShardOutbox;
+use super::messaging::{ShardMessage, ShardOutbox};
 use super::{Shard, ShardId};
 
-/// How long a row that no request waits for stays in its list, unless others follow.
-const UNHURRIED_WAIT_MAX: Duration = Duration::from_millis(100);
 /// The unused lists that are kept for each shard, and the rows that such a list may have room for.
 const SPARE_LISTS_MAX: usize = 4;
 const SPARE_ROWS_MAX: usize = 4096;
@@ -28,7 +25,6 @@ pub struct Lists<R> {
     /// The shards whose lists have rows.
     filled: RefCell<Vec<ShardId>>,
     spare: RefCell<Vec<List<R>>>,
-    is_due: Cell<bool>,
     added: LocalNotify,
     outbox: Rc<ShardOutbox>,
     quotas: Rc<ShardQuotas>,
@@ -42,7 +38,6 @@ impl<R: Send + 'static> Lists<R> {
             by_shard: RefCell::new(shard.ids().map(|_| Vec::new()).collect()),
             filled: RefCell::default(),
             spare: RefCell::default(),
-            is_due: Cell::new(false),
             added: LocalNotify::new(),
             outbox: shard.outbox.clone(),
             quotas: shard.quotas.clone(),
@@ -53,30 +48,23 @@ impl<R: Send + 'static> Lists<R> {
     }
 
     pub fn add(&self, to: ShardId, row: R) {
-        self.add_unhurried(to, row);
-        if !self.is_due.replace(true) {
+        if self.push(to, row) {
+            self.filled.borrow_mut().push(to);
             self.added.notify();
         }
     }
 
-    /// Adds a row that is not worth waking the other shard.
-    pub fn add_unhurried(&self, to: ShardId, row: R) {
-        let list = &mut self.by_shard.borrow_mut()[to.0];
-        if list.is_empty() {
-            *list = self.spare.borrow_mut().pop().unwrap_or_default();
-            self.filled.borrow_mut().push(to);
-            self.added.notify();
+    /// Sends a row that is not worth waking the other shard, which handles it when it is next awake.
+    pub fn send_quietly(&self, to: ShardId, row: R) {
+        if self.push(to, row) {
+            self.outbox.post_quietly(to, self.take(to));
         }
-        list.push((row, self.quotas.measured_time()));
     }
 
     /// Sends all lists now.
     pub fn send(&self) {
-        self.is_due.set(false);
         for to in self.filled.borrow_mut().drain(..) {
-            let list = std::mem::take(&mut self.by_shard.borrow_mut()[to.0]);
-            let receive = self.receive;
-            (self.outbox).post(to, Box::new(move |there| receive(there, list)));
+            self.outbox.post(to, self.take(to));
         }
     }
 
@@ -94,17 +82,25 @@ impl<R: Send + 'static> Lists<R> {
         }
     }
 
+    /// Returns whether the row is the first of its list.
+    fn push(&self, to: ShardId, row: R) -> bool {
+        let list = &mut self.by_shard.borrow_mut()[to.0];
+        if list.is_empty() {
+            *list = self.spare.borrow_mut().pop().unwrap_or_default();
+        }
+        list.push((row, self.quotas.measured_time()));
+        list.len() == 1
+    }
+
+    fn take(&self, to: ShardId) -> ShardMessage {
+        let list = std::mem::take(&mut self.by_shard.borrow_mut()[to.0]);
+        let receive = self.receive;
+        Box::new(move |there| receive(there, list))
+    }
+
     async fn send_forever(self: Rc<Self>) {
         loop {
-            while self.filled.borrow().is_empty() {
-                self.added.wait().await;
-            }
-            let due = async {
-                while !self.is_due.get() && !self.filled.borrow().is_empty() {
-                    self.added.wait().await;
-                }
-            };
-            let _ = ring::timer::timeout(UNHURRIED_WAIT_MAX, due).await;
+            self.added.wait().await;
             ring::yield_to_end_of_turn().await;
             self.send();
         }

@@ -210,6 +210,73 @@ fn records_on_any_shard_end_a_wait_or_prevent_it() {
 }
 
 #[test]
+fn a_consumer_that_has_all_records_does_not_wait_for_other_shards() {
+    run(async || {
+        let node = TestNode::alone(2, &TWO_SHARDS).await;
+        let own = i32::from(node.owner_of(0).0.id != node.shard.id);
+        let mut session = Session::open(&node, None).await;
+        session.fetch(&[from(0, 0), from(1, 0)]).await;
+        session.max_wait = 2 * LATE;
+        append_to(&node, 1 - own).await;
+        assert_eq!(session.fetch(&[]).await, [batches(1 - own, 1)]);
+        node.are_others_paused.set(true);
+        let mut named = vec![from(1 - own, 1)];
+        for offset in 1..4 {
+            append_to(&node, own).await;
+            assert_eq!(session.fetch(&named).await, [batches(own, 1)]);
+            named = vec![from(own, offset)];
+        }
+    });
+}
+
+/// A fetch that misses a record would wait for longer than the test.
+#[test]
+fn a_consumer_gets_every_record_whatever_it_takes_of_a_response() {
+    const PARTITIONS: usize = 6;
+    for seed in test_rng::seeds(10, 200) {
+        test_rng::with_seed(seed, |seed| {
+            run(async || {
+                let node = TestNode::alone(PARTITIONS as i32, &[("num.shards", "3")]).await;
+                let (node, mut rng) = (Rc::new(node), test_rng::Rng::scrambled(seed));
+                let mut session = Session::open(&node, None).await;
+                let mut named = Vec::from_iter((0..PARTITIONS as i32).map(|it| from(it, 0)));
+                let (mut ends, mut offsets) = ([0; PARTITIONS], [0; PARTITIONS]);
+                session.max_wait = 2 * LATE;
+                for round in 0.. {
+                    let least = usize::from(offsets == ends);
+                    let count = if round < 100 { least + rng.below(3) } else { 0 };
+                    if count == 0 && offsets == ends {
+                        break;
+                    }
+                    for _ in 0..count {
+                        let (node, index) = (node.clone(), rng.below(PARTITIONS));
+                        let delay = Duration::from_micros(rng.one_of(&[0, 50, 200, 1500]));
+                        ends[index] += 1;
+                        ring::spawn(async move {
+                            ring::timer::sleep(delay).await;
+                            append_to(&node, index as i32).await;
+                        });
+                    }
+                    if rng.one_in(10) {
+                        session.max_bytes = rng.one_of(&[1, 200, 1 << 20]);
+                    }
+                    for fetched in session.fetch(&std::mem::take(&mut named)).await {
+                        let index = fetched.index as usize;
+                        assert_eq!(fetched.error, ErrorCode::None);
+                        let left = usize::from(rng.one_in(8)).min(fetched.batches);
+                        if fetched.batches > left {
+                            offsets[index] += (fetched.batches - left) as i64;
+                            named.push(from(fetched.index, offsets[index]));
+                        }
+                        assert!(offsets[index] <= ends[index]);
+                    }
+                }
+            })
+        });
+    }
+}
+
+#[test]
 fn partitions_take_turns_in_responses_with_room_for_one() {
     run(async || {
         let node = TestNode::alone(4, &TWO_SHARDS).await;
