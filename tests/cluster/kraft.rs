@@ -15,6 +15,7 @@ mod growth;
 mod host_names;
 mod joining_voters;
 mod kafka_tools;
+mod leader_hints;
 mod log_directories;
 mod lost_majority;
 mod metadata_log;

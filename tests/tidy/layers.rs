@@ -283,6 +283,7 @@ const SERVER_PARTS: &[(&str, &[&str])] = &[
             "transactional_append",
             "partition_walker",
             "request_fields",
+            "leader_hints",
             "produce",
             "fetch",
             "connection",

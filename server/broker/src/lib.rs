@@ -18,6 +18,7 @@ pub mod authorizer;
 pub mod connection;
 pub mod fetch;
 pub mod handlers;
+pub mod leader_hints;
 pub mod listeners;
 pub mod outbound;
 pub mod partition;

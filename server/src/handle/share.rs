@@ -4,11 +4,12 @@ pub(crate) mod acknowledge;
 pub(crate) mod fetch;
 pub(crate) mod state;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use broker::leader_hints::LeaderHints;
 use broker::request::ApiRequest;
 use broker::shard::Shard;
 use broker::shard_requests::split_by_shard::PartitionsByShard;
@@ -18,10 +19,8 @@ use coordinator::share::window::{Ack, AckType};
 use logging::rate_limit::LineLimit;
 use logging::text::Quoted;
 use node::TopicIdPartition;
-use node::state::AdvertisedBrokerAddress;
 use node::state::share_sessions::{FINAL_EPOCH, PARTITIONS_MAX, Session};
 use protocol::error::ErrorCode;
-use protocol::ids::BrokerId;
 
 use crate::share::acknowledge::Acknowledge;
 use crate::share::{Settings, close_sessions};
@@ -132,6 +131,19 @@ impl Call<'_> {
         keys.into_iter().zip(results).collect()
     }
 
+    /// The id and the epoch of the leader, for a partition with this error.
+    fn leader(
+        &self,
+        key: TopicIdPartition,
+        error: ErrorCode,
+        hints: &mut LeaderHints,
+    ) -> (i32, i32) {
+        match error {
+            ErrorCode::NotLeaderOrFollower => hints.add(self.shard, self.request, key),
+            _ => (0, 0),
+        }
+    }
+
     fn log_refusal(&self, group: &str, what: &str, refusal: &Refusal) {
         static LINES: LineLimit = LineLimit::few();
         if let Some(more) = LINES.due((group, refusal.code)) {
@@ -141,35 +153,6 @@ impl Call<'_> {
                 "refused {what} of a share consumer{more}"
             );
         }
-    }
-}
-
-/// The other brokers to which a response sends its client (KIP-951).
-#[derive(Default)]
-struct Leaders(BTreeMap<BrokerId, AdvertisedBrokerAddress>);
-
-impl Leaders {
-    /// The id and epoch of the leader, for a partition with this error.
-    fn add(&mut self, call: &Call<'_>, key: TopicIdPartition, error: ErrorCode) -> (i32, i32) {
-        if error != ErrorCode::NotLeaderOrFollower {
-            return (0, 0);
-        }
-        let image = call.shard.image();
-        let Some((Some(leader), epoch)) =
-            key.state_in(&image).map(|it| (it.leader, it.leader_epoch))
-        else {
-            return (-1, -1);
-        };
-        if !self.0.contains_key(&leader) {
-            let brokers = call.shard.node.brokers_for(&image, call.request.listener);
-            self.0.extend(
-                brokers
-                    .into_iter()
-                    .find(|it| it.id == leader)
-                    .map(|it| (leader, it)),
-            );
-        }
-        (leader.0, epoch.0)
     }
 }
 

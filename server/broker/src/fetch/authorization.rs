@@ -51,6 +51,6 @@ pub(super) async fn deny_follower(request: &ApiRequest) -> RequestOutcome {
     }
     let mut denied = LogReadResult::failed(ErrorCode::TopicAuthorizationFailed);
     let data_of =
-        |_: &(), index, slices: &mut _| partition_data(PartitionIndex(index), &mut denied, slices);
+        |_: &(), index, rest: &mut _| partition_data(PartitionIndex(index), &mut denied, rest);
     respond_in_order(request, &body, |_| (), data_of).await
 }

@@ -17,7 +17,7 @@ use protocol::messages::fetch::{
 use super::authorization::{self, denial_of};
 use super::down_conversion::{DownConversionTarget, convert};
 use super::params::{FORMAT_1_SINCE, FetchParams};
-use super::response::{self, Slices, begin_topic, partition_data, session_error, write_read};
+use super::response::{self, Rest, begin_topic, partition_data, session_error, write_read};
 use super::session::{Session, Topic};
 use super::wait::Then;
 use super::{FetchId, Fetches};
@@ -86,13 +86,13 @@ pub async fn handle(
         let denial = denial_of(&authorizer, found.name(), topic.partitions.len());
         (denial, found)
     };
-    let data_of = |(denial, topic): &(Option<ErrorCode>, Topic), index, slices: &mut Slices| {
+    let data_of = |(denial, topic): &(Option<ErrorCode>, Topic), index, rest: &mut Rest| {
         let error = denial.or_else(|| topic.partition(&shard, index).err());
         if let (None, Some(at)) = (error, session.read_of(topic, index)) {
-            return write_read(&shard, &request, &mut session, at, slices);
+            return write_read(&shard, &request, &mut session, at, rest);
         }
         let mut failed = LogReadResult::failed(error.unwrap_or(ErrorCode::UnknownTopicOrPartition));
-        partition_data(PartitionIndex(index), &mut failed, slices)
+        partition_data(PartitionIndex(index), &mut failed, rest)
     };
     respond_in_order(&request, &body, topic_of, data_of).await
 }
@@ -145,11 +145,10 @@ pub(super) async fn respond_in_order<T>(
     request: &ApiRequest,
     body: &FetchRequest<'_>,
     topic_of: impl Fn(FetchTopic<'_>) -> T,
-    mut data_of: impl FnMut(&T, i32, &mut Slices) -> PartitionData<'static>,
+    mut data_of: impl FnMut(&T, i32, &mut Rest) -> PartitionData<'static>,
 ) -> RequestOutcome {
     let (version, response) = (request.version(), FetchResponse::default());
-    let (mut encoder, mut slices, mut present) =
-        (request.begin_response(), Slices::default(), None);
+    let (mut encoder, mut rest, mut present) = (request.begin_response(), Rest::default(), None);
     response.begin(&mut encoder, version, body.topics.len());
     for (n, step) in walk(body).enumerate() {
         match step {
@@ -160,14 +159,13 @@ pub(super) async fn respond_in_order<T>(
             }
             Step::Partition(part) => {
                 let topic = present.as_ref().expect("it has a topic");
-                data_of(topic, part.partition, &mut slices).write(&mut encoder, version);
+                data_of(topic, part.partition, &mut rest).write(&mut encoder, version);
             }
             Step::End => FetchableTopicResponse::default().end_partitions(&mut encoder, version),
         }
         yield_between_steps(n).await;
     }
-    response.end_responses(&mut encoder, version);
-    request.finish_response_with_slices(encoder, |token, pieces| slices.send(token, pieces))
+    rest.finish(request, encoder)
 }
 
 async fn convert_all(version: i16, session: &mut Session) {

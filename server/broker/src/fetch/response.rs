@@ -10,7 +10,8 @@ use node::quota::request_quotas::FetchThrottleDecision;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::fetch::{
-    AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData,
+    AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
+    NodeEndpoint, PartitionData,
 };
 use protocol::wire::{Records, WireEncoder};
 use ring::net::Piece;
@@ -19,6 +20,7 @@ use super::byte_budget::FetchByteBudget;
 use super::params::STORAGE_ERROR_SINCE;
 use super::session::Session;
 use super::session_cache::OpenSession;
+use crate::leader_hints::{LeaderHints, node_endpoints};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::{LogReadResult, ReadParams};
@@ -27,6 +29,7 @@ use crate::shard_requests::record_slice::RecordSlice;
 
 /// The id in place of a broker's.
 const NO_REPLICA: i32 = -1;
+const LEADER_HINTS_SINCE: i16 = 16;
 
 /// The reads that are in a response, in its order: each with its place, its topic and its index.
 pub(super) type Included = Vec<(u64, u32, usize)>;
@@ -104,7 +107,7 @@ pub(super) fn write(
         },
         Err(error) => return session_error(request, error),
     };
-    let (mut encoder, mut slices) = (request.begin_response_of(included.len()), Slices::default());
+    let (mut encoder, mut rest) = (request.begin_response_of(included.len()), Rest::default());
     let runs = included.chunk_by(|a, b| a.1 == b.1);
     response.begin(&mut encoder, version, runs.clone().count());
     for run in runs {
@@ -112,14 +115,13 @@ pub(super) fn write(
         begin_topic((name, *id), run.len(), version, &mut encoder);
         for (.., at) in run {
             session.on_sent(*at, is_incremental);
-            write_read(shard, request, &mut session, *at, &mut slices).write(&mut encoder, version);
+            write_read(shard, request, &mut session, *at, &mut rest).write(&mut encoder, version);
         }
         FetchableTopicResponse::default().end_partitions(&mut encoder, version);
     }
-    response.end_responses(&mut encoder, version);
     session.clear_reads(if is_incremental { included.len() } else { 0 });
     session.keep();
-    request.finish_response_with_slices(encoder, |token, pieces| slices.send(token, pieces))
+    rest.finish(request, encoder)
 }
 
 pub(super) fn begin_topic(
@@ -149,13 +151,13 @@ pub(super) fn session_error(request: &ApiRequest, error: ErrorCode) -> RequestOu
     request.respond(&response, FetchResponse::encode)
 }
 
-/// Counts the records of a read, and moves them to `slices`.
+/// Counts the records of a read, and moves them to `rest`.
 pub(super) fn write_read(
     shard: &Shard,
     request: &ApiRequest,
     session: &mut Session,
     at: usize,
-    slices: &mut Slices,
+    rest: &mut Rest,
 ) -> PartitionData<'static> {
     let (entry, read) = &mut session.reads[at];
     let entry = &session.entries[*entry as usize];
@@ -173,13 +175,25 @@ pub(super) fn write_read(
     if read.error == ErrorCode::KafkaStorageError && request.version() < STORAGE_ERROR_SINCE {
         read.error = ErrorCode::NotLeaderOrFollower;
     }
-    partition_data(entry.wanted.key.partition, read, slices)
+    let mut data = partition_data(entry.wanted.key.partition, read, rest);
+    if matches!(
+        read.error,
+        ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch
+    ) && request.version() >= LEADER_HINTS_SINCE
+    {
+        let (leader_id, leader_epoch) = rest.leaders.add(shard, request, entry.wanted.key);
+        data.current_leader = LeaderIdAndEpoch {
+            leader_id,
+            leader_epoch,
+        };
+    }
+    data
 }
 
 pub(super) fn partition_data(
     partition: PartitionIndex,
     read: &mut LogReadResult,
-    slices: &mut Slices,
+    rest: &mut Rest,
 ) -> PartitionData<'static> {
     let aborted = |it: &engine::AbortedTransaction| AbortedTransaction {
         producer_id: it.producer_id.0,
@@ -198,8 +212,31 @@ pub(super) fn partition_data(
         diverging_epoch: diverging.unwrap_or_default(),
         aborted_transactions: (read.aborted.as_ref()).map(|it| it.iter().map(aborted).collect()),
         preferred_read_replica: read.nearer_replica.map_or(NO_REPLICA, |broker| broker.0),
-        records: Some(slices.add(read.slice.take())),
+        records: Some(rest.slices.add(read.slice.take())),
         ..Default::default()
+    }
+}
+
+/// What is added to a response after its last partition.
+#[derive(Default)]
+pub(super) struct Rest {
+    slices: Slices,
+    leaders: LeaderHints,
+}
+
+impl Rest {
+    pub(super) fn finish(
+        mut self,
+        request: &ApiRequest,
+        mut encoder: WireEncoder,
+    ) -> RequestOutcome {
+        let response = FetchResponse {
+            node_endpoints: node_endpoints!(NodeEndpoint, self.leaders),
+            ..Default::default()
+        };
+        response.end_responses(&mut encoder, request.version());
+        request
+            .finish_response_with_slices(encoder, |token, pieces| self.slices.send(token, pieces))
     }
 }
 

@@ -6,20 +6,24 @@ use std::time::Duration;
 use engine::append::RecordError;
 use logging::rate_limit::LineLimit;
 use logging::text::Quoted;
+use node::TopicIdPartition;
 use node::metrics::requests::count_error_codes;
 use protocol::error::{ErrorCode, ResponseErrorCodeCounts};
-use protocol::ids::Uuid;
+use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::produce::in_frame::{ProduceRequest, TopicProduceData};
 use protocol::messages::produce::{
-    BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceResponse,
-    TopicProduceResponse,
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData,
+    PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
 };
 use protocol::wire::WireEncoder;
 
+use crate::leader_hints::{LeaderHints, NO_HINT, node_endpoints};
 use crate::partition::AppendOutcome;
 use crate::partition_walker::{PartitionWalker, Step};
 use crate::request::{ApiRequest, CloseReason, EncodedResponse, RequestOutcome};
 use crate::shard::Shard;
+
+const LEADER_HINTS_SINCE: i16 = 10;
 
 type ResponseStep<'a> = Step<TopicProduceData<'a>, (PartitionProduceData<'a>, AppendOutcome)>;
 
@@ -30,6 +34,7 @@ pub struct Response<'a> {
     /// The topic of the next partitions: its name or its id.
     topic: (Cow<'a, str>, Uuid),
     body: Body,
+    leaders: LeaderHints,
 }
 
 enum Body {
@@ -72,10 +77,12 @@ impl<'a> Response<'a> {
             shard,
             topic: (Cow::Borrowed(""), Uuid::ZERO),
             body,
+            leaders: LeaderHints::default(),
         }
     }
 
     pub fn add(&mut self, step: ResponseStep<'a>) {
+        let mut leader = NO_HINT;
         match &step {
             Step::Topic(topic) => self.topic = (topic.name.clone(), topic.topic_id),
             Step::Partition((part, outcome)) => {
@@ -85,12 +92,13 @@ impl<'a> Response<'a> {
                     // No write has read the clock, whose latest reading ends the request's local time.
                     ring::timer::read_clock();
                     log_rejection(self.request, &self.topic_name(), part.index, outcome);
+                    leader = self.hint(part.index, outcome.error).unwrap_or(NO_HINT);
                 }
             }
             Step::End => {}
         }
         match (&mut self.body, step) {
-            (Body::Encoded(encoder), step) => write(step, encoder, self.request.version()),
+            (Body::Encoded(encoder), step) => write(step, leader, encoder, self.request.version()),
             (Body::Omitted(codes), Step::Partition((_, outcome))) => {
                 codes.add(outcome.error.code())
             }
@@ -102,7 +110,11 @@ impl<'a> Response<'a> {
         let request = self.request;
         let codes = match self.body {
             Body::Encoded(mut encoder) => {
-                ProduceResponse::default().end_responses(&mut encoder, request.version());
+                let response = ProduceResponse {
+                    node_endpoints: node_endpoints!(NodeEndpoint, self.leaders),
+                    ..Default::default()
+                };
+                response.end_responses(&mut encoder, request.version());
                 return request.finish_response(encoder);
             }
             Body::Omitted(codes) => codes,
@@ -117,6 +129,16 @@ impl<'a> Response<'a> {
             "a produce request with acks=0 failed with {}",
             error.name()
         )))
+    }
+
+    /// The leader of a partition of the present topic, if its error asks for that.
+    fn hint(&mut self, partition: i32, error: ErrorCode) -> Option<(i32, i32)> {
+        if error != ErrorCode::NotLeaderOrFollower || self.request.version() < LEADER_HINTS_SINCE {
+            return None;
+        }
+        let topic = self.shard.route_by_name(&self.topic_name())?;
+        let key = TopicIdPartition::new(topic.id, PartitionIndex(partition));
+        Some(self.leaders.add(self.shard, self.request, key))
     }
 
     /// The name of the present topic, or its id if that is unknown.
@@ -153,7 +175,12 @@ fn log_rejection(request: &ApiRequest, topic: &str, partition: i32, outcome: &Ap
     }
 }
 
-fn write(step: ResponseStep<'_>, encoder: &mut WireEncoder, version: i16) {
+fn write(
+    step: ResponseStep<'_>,
+    (leader_id, leader_epoch): (i32, i32),
+    encoder: &mut WireEncoder,
+    version: i16,
+) {
     match step {
         Step::Topic(topic) => {
             let response = TopicProduceResponse {
@@ -173,7 +200,10 @@ fn write(step: ResponseStep<'_>, encoder: &mut WireEncoder, version: i16) {
                 log_start_offset: outcome.log_start_offset.0,
                 record_errors: record_errors(details.record_errors),
                 error_message: details.message.map(Cow::Owned),
-                ..Default::default()
+                current_leader: LeaderIdAndEpoch {
+                    leader_id,
+                    leader_epoch,
+                },
             };
             response.write(encoder, version);
         }

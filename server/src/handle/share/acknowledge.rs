@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use broker::authorizer::RequestAuthorizer;
+use broker::leader_hints::{LeaderHints, node_endpoints};
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::shard::Shard;
 use coordinator::share::state::Refusal;
@@ -15,7 +16,7 @@ use protocol::messages::share_acknowledge::{
     ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };
 
-use super::{Call, Leaders, Named, ack_types};
+use super::{Call, Named, ack_types};
 use crate::share::Settings;
 
 pub async fn handle(
@@ -65,13 +66,13 @@ async fn serve(
     let results = call
         .acknowledge(&session, epoch, settings, named(body))
         .await;
-    let mut leaders = Leaders::default();
+    let mut leaders = LeaderHints::default();
     let mut data = |(key, result): &(TopicIdPartition, Result<(), Refusal>)| {
         let (error, message) = result
             .clone()
             .err()
             .map_or((ErrorCode::None, None), |it| (it.code, it.message));
-        let (leader_id, leader_epoch) = leaders.add(call, *key, error);
+        let (leader_id, leader_epoch) = call.leader(*key, error, &mut leaders);
         PartitionData {
             partition_index: key.partition.0,
             error_code: error.code(),
@@ -87,16 +88,10 @@ async fn serve(
         topic_id: it[0].0.topic_id,
         partitions: it.iter().map(&mut data).collect(),
     }));
-    let endpoints = leaders.0.into_values().map(|it| NodeEndpoint {
-        node_id: it.id.0,
-        host: it.host.into(),
-        port: it.port.into(),
-        rack: it.rack.map(Into::into),
-    });
     Ok(ShareAcknowledgeResponse {
         acquisition_lock_timeout_ms: settings.rules.lock_ms,
         responses,
-        node_endpoints: endpoints.collect(),
+        node_endpoints: node_endpoints!(NodeEndpoint, leaders),
         ..Default::default()
     })
 }

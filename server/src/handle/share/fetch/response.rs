@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use broker::fetch::response::Slices;
+use broker::leader_hints::{LeaderHints, node_endpoints};
 use broker::request::RequestOutcome;
 use coordinator::share::state::Refusal;
 use node::TopicIdPartition;
@@ -13,7 +14,7 @@ use protocol::messages::share_fetch::{
     ShareFetchableTopicResponse,
 };
 
-use crate::handle::share::{Call, Leaders};
+use crate::handle::share::Call;
 use crate::share::acquire::Fetched;
 
 pub struct Response<'a> {
@@ -21,7 +22,7 @@ pub struct Response<'a> {
     lock_ms: i32,
     partitions: BTreeMap<(Uuid, PartitionIndex), PartitionData<'static>>,
     slices: Slices,
-    leaders: Leaders,
+    leaders: LeaderHints,
 }
 
 impl<'a> Response<'a> {
@@ -31,7 +32,7 @@ impl<'a> Response<'a> {
             lock_ms,
             partitions: BTreeMap::new(),
             slices: Slices::default(),
-            leaders: Leaders::default(),
+            leaders: LeaderHints::default(),
         }
     }
 
@@ -91,16 +92,10 @@ impl<'a> Response<'a> {
                 }),
             }
         }
-        let endpoints = self.leaders.0.into_values().map(|it| NodeEndpoint {
-            node_id: it.id.0,
-            host: it.host.into(),
-            port: it.port.into(),
-            rack: it.rack.map(Into::into),
-        });
         let response = ShareFetchResponse {
             acquisition_lock_timeout_ms: self.lock_ms,
             responses,
-            node_endpoints: endpoints.collect(),
+            node_endpoints: node_endpoints!(NodeEndpoint, self.leaders),
             ..Default::default()
         };
         let piece = |token, pieces: &mut _| self.slices.send(token, pieces);
@@ -110,7 +105,7 @@ impl<'a> Response<'a> {
     }
 
     fn failed(&mut self, key: TopicIdPartition, refusal: &Refusal) -> &mut PartitionData<'static> {
-        let (leader_id, leader_epoch) = self.leaders.add(self.call, key, refusal.code);
+        let (leader_id, leader_epoch) = self.call.leader(key, refusal.code, &mut self.leaders);
         let data = self.partition(key);
         data.current_leader = LeaderIdAndEpoch {
             leader_id,
