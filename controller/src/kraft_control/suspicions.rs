@@ -60,8 +60,8 @@ struct Contact {
 
 enum Verdict {
     Fence(Evidence),
-    /// Its session decides.
-    Keep,
+    /// Its session decides, for this reason.
+    Keep(&'static str),
     /// It is not known yet.
     Open,
 }
@@ -122,11 +122,26 @@ impl Suspicions {
         for suspect in &suspects {
             match self.judge(suspect, &suspects, image, now) {
                 Verdict::Fence(evidence) => found.push((suspect.id, evidence)),
-                Verdict::Keep => {}
+                Verdict::Keep(_) => {}
                 Verdict::Open => return Vec::new(),
             }
         }
         found
+    }
+
+    /// The suspects that are not fenced although they have been silent for long, each with the reason.
+    pub fn kept(&self, image: &MetadataImage, now: Instant) -> Vec<(BrokerId, &'static str)> {
+        let suspects = Vec::from_iter(self.suspects(image, now));
+        let reasons = suspects.iter().filter_map(|suspect| {
+            self.contact(suspect)
+                .filter(|it| now >= it.heard_at + 2 * SILENCE)?;
+            match self.judge(suspect, &suspects, image, now) {
+                Verdict::Fence(_) => None,
+                Verdict::Keep(reason) => Some((suspect.id, reason)),
+                Verdict::Open => Some((suspect.id, "too few other nodes report on it")),
+            }
+        });
+        reasons.collect()
     }
 
     fn judge(
@@ -141,7 +156,9 @@ impl Suspicions {
         for (id, witness) in self.witnesses(image, now) {
             match witness.probe_of(suspect) {
                 None => return Verdict::Open,
-                Some((Probe::Responds, _)) => return Verdict::Keep,
+                Some((Probe::Responds, _)) => {
+                    return Verdict::Keep("another broker still reaches it");
+                }
                 Some((probe, time)) => {
                     nodes += usize::from(id != self.settings.controller);
                     all_refused &= probe == Probe::Refused;
@@ -163,10 +180,16 @@ impl Suspicions {
             Verdict::Fence(Evidence::Refused)
         } else if nodes == 1 || failing < SILENCE {
             Verdict::Open
-        } else if nodes > suspects.len() && counts_silence && failing >= SILENCE + backoff {
-            Verdict::Fence(Evidence::Silent)
+        } else if !counts_silence {
+            Verdict::Keep(
+                "broker.session.timeout.ms is set, or it has producers with acks=0 or acks=1",
+            )
+        } else if nodes <= suspects.len() {
+            Verdict::Keep("at least as many nodes are silent as report on it")
+        } else if failing < SILENCE + backoff {
+            Verdict::Keep("it was suspected falsely before")
         } else {
-            Verdict::Keep
+            Verdict::Fence(Evidence::Silent)
         }
     }
 

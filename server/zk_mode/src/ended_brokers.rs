@@ -163,7 +163,7 @@ fn report(broker: BrokerId, removed: ZkResult<bool>) {
             fencings(Evidence::Refused).fetch_add(1, Ordering::Relaxed);
             tracing::warn!(
                 %broker, evidence = Evidence::Refused.name(),
-                "removed the registration of a broker whose port refuses connections, and that does not respond through ZooKeeper"
+                "removed the registration of a broker whose port refuses connections or has closed one and is silent since, and that does not respond through ZooKeeper"
             );
         }
         Err(error) if error.is_conflict() => {}

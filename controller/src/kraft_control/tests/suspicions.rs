@@ -99,6 +99,27 @@ fn one_witness_that_reaches_a_broker_keeps_it() {
 }
 
 #[test]
+fn a_suspect_that_stays_has_a_reason() {
+    for (allowed, absent, probe, reason) in [
+        (IfEndedOrSilent, &[3][..], Responds, "still reaches it"),
+        (IfEnded, &[3], Silent, "acks=1"),
+        (IfEndedOrSilent, &[2, 3], Silent, "as many nodes are silent"),
+        (IfEndedOrSilent, &[1, 2, 3], Silent, "too few"),
+    ] {
+        let mut cluster = Cluster::new(allowed);
+        for (ms, count) in [(1000, 0), (3000, absent.len())] {
+            assert_eq!(cluster.run(ms, absent, |_, _| probe), None);
+            let it = &cluster.controller;
+            let kept = it.sessions.suspicions.kept(&it.image, it.now);
+            assert_eq!(
+                kept.iter().filter(|it| it.1.contains(reason)).count(),
+                count
+            );
+        }
+    }
+}
+
+#[test]
 fn a_heartbeat_outweighs_all_probes() {
     let mut cluster = Cluster::new(IfEndedOrSilent);
     assert_eq!(cluster.run(300, &[3], |_, _| Refused), None);

@@ -100,6 +100,13 @@ pub fn report_fencing((broker, evidence): (BrokerId, Evidence)) {
     tracing::warn!(%broker, evidence = evidence.name(), "fenced a broker that {}", evidence.description());
 }
 
+fn report_kept((broker, reason): (BrokerId, &str)) {
+    static LINES: LineLimit = LineLimit::few();
+    if let Some(more) = LINES.due((broker, reason)) {
+        tracing::warn!(%broker, "a broker sends no heartbeats, but is not fenced yet: {reason}{more}");
+    }
+}
+
 fn status_of(shard: &Shard) -> Arc<KraftControllerStatus> {
     KraftVoterHandle::of(shard).status.clone()
 }
@@ -171,6 +178,8 @@ async fn fence_forever(shard: Rc<Shard>) {
             Err(_) => ring::timer::read_clock() + PAUSE_MIN,
         };
         let image = KraftVoterHandle::of(&shard).committed().image;
+        let kept = status.with_sessions(|it| it.suspicions.kept(&image, now));
+        kept.into_iter().for_each(report_kept);
         let expiry = status
             .with_sessions(|it| it.next_expiry(&image))
             .map(|at| at.max(now));
