@@ -1,19 +1,16 @@
 //! Shows: what a journal has acknowledged survives kills, power losses and full disks, and no other broker starts without it.
 
-mod load;
-
 use std::fs;
 
 use chiplog_tests::ballast::Ballast;
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::fetched::{Isolation, fetch_partition};
+use chiplog_tests::journal_load::{Load, PARTITIONS, TOPIC, journal_files};
 use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::{KafkaRelease, Node, Setup, Target};
 use chiplog_tests::raw::try_end_offset;
 use chiplog_tests::state::{SOON, reach};
 use test_rng::Rng;
-
-use load::{Load, PARTITIONS, TOPIC, journal_files};
 
 const DISK_BYTES: u64 = 2 << 30;
 /// Segments roll during most loads.

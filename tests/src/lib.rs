@@ -16,6 +16,7 @@ pub mod command_line;
 pub mod fetched;
 pub mod flights;
 pub mod java;
+pub mod journal_load;
 pub mod jvm;
 pub mod load;
 pub mod loop_disk;

@@ -7,8 +7,10 @@ use chiplog_tests::cluster::BrokerKind::Chiplog;
 use chiplog_tests::cluster::{
     Cluster, KraftQuorumOptions, KraftRoles, KraftVoterSource, stored_batches,
 };
+use chiplog_tests::journal_load::{Load, PARTITIONS, TOPIC, journal_files};
 use chiplog_tests::node::Node;
 use chiplog_tests::records::{count_missing, write};
+use chiplog_tests::state::{SOON, reach};
 use rustix::process::Signal;
 
 use super::start_replicated;
@@ -83,6 +85,31 @@ fn the_longest_log_leads_after_all_nodes_have_lost_power() {
     }
 }
 
+#[test]
+fn a_replica_that_has_lost_its_journal_is_compared_before_it_leads() {
+    let mut cluster = start_replicated(one_controller(SHORT_SESSION), [Chiplog; 3]);
+    let assignment = vec!["1:2"; PARTITIONS as usize].join(",");
+    let create = format!("topics --create --topic {TOPIC} --replica-assignment {assignment}");
+    cluster.run(1, &create).succeeded();
+    cluster.wait_until_settled();
+    let directory = cluster[1].log_directory();
+    let load = Load::start(&cluster[1], &directory);
+    cluster.stop_all_by(Signal::KILL);
+    let acknowledged = load.stop();
+    for journal in journal_files(&directory) {
+        fs::remove_file(journal).unwrap();
+    }
+    cluster[1].start_again();
+    cluster[1].wait_for_line(&["lost here"]);
+    cluster.quorum()[CONTROLLER].wait_for_line(&["no leader: waiting for broker 2 "]);
+    cluster[2].start_again();
+    cluster[3].start_again();
+    cluster.wait_until_settled();
+    reach("all records are committed", SOON, || {
+        (acknowledged.count_lost(&cluster[1]) == 0).then_some(())
+    });
+}
+
 fn one_controller(properties: &str) -> KraftQuorumOptions {
     KraftQuorumOptions {
         kinds: vec![Chiplog],
@@ -105,7 +132,7 @@ fn leader_of(node: &Node, topic: &str) -> i32 {
 mod long {
     use chiplog_tests::cluster::BrokerKind::Kafka;
     use chiplog_tests::cluster::{ClusterOptions, MetadataService, Network, POLL};
-    use chiplog_tests::state::{SOON, reach_in_steps};
+    use chiplog_tests::state::reach_in_steps;
 
     use super::*;
 

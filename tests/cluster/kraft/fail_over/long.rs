@@ -43,6 +43,23 @@ fn a_node_without_the_setting_keeps_the_timers() {
 }
 
 #[test]
+fn a_node_of_kafka_keeps_the_timers() {
+    let kinds = [BrokerKind::Kafka, BrokerKind::Chiplog, BrokerKind::Chiplog];
+    let mut cluster = start_with(kinds, 3);
+    while cluster.active_controller() == 1 {
+        cluster[1].stop();
+        cluster[1].start_again();
+        cluster.wait_until_settled();
+    }
+    let began = Instant::now();
+    cluster[1].kill();
+    wait_for_fencing(&cluster, 1, "session_expired");
+    println!("Kafka's node was fenced after {:.2?}", began.elapsed());
+    cluster[1].start_again();
+    cluster.wait_until_settled();
+}
+
+#[test]
 fn a_restarted_broker_needs_no_witness() {
     let quorum = KraftQuorumOptions {
         kinds: vec![BrokerKind::Chiplog],
@@ -127,13 +144,17 @@ fn measure_transactions(name: &str, signal: Signal, settings: &str) {
 
 /// With `CHIPLOG_TEST_TARGET=kafka` the nodes are Kafka 4.
 fn start_selected(partitions: usize) -> Cluster {
+    start_with([BrokerKind::selected(); 3], partitions)
+}
+
+fn start_with(kinds: [BrokerKind; 3], partitions: usize) -> Cluster {
     let cluster = Cluster::start(ClusterOptions {
         adapt: &|_, setup| with_default_timeouts(setup),
         metadata: MetadataService::Kraft(KraftQuorumOptions {
             properties: String::new(),
             ..KraftQuorumOptions::combined_of_kafka_4()
         }),
-        ..ClusterOptions::replicated([BrokerKind::selected(); 3])
+        ..ClusterOptions::replicated(kinds)
     });
     cluster.create_topic("t", partitions as i32);
     cluster.wait_until_settled();

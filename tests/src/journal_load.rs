@@ -6,22 +6,26 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread::{self, JoinHandle};
 
-use chiplog_tests::fetched::{Isolation, fetch_partition};
-use chiplog_tests::node::Node;
-use chiplog_tests::raw::{Body, Connection, PRODUCE, batch};
-use chiplog_tests::state::{SOON, reach};
+use crate::fetched::{Isolation, fetch_partition};
+use crate::node::Node;
+use crate::raw::{Body, Connection, PRODUCE, batch};
+use crate::state::{SOON, reach};
 
+/// The caller creates it.
 pub const TOPIC: &str = "small";
+/// The node must lead all of them.
 pub const PARTITIONS: i32 = 32;
 /// The broker sets the bytes of a batch before these.
 const UNCHANGED_FROM: usize = 16;
 
+/// The running client.
 pub struct Load {
     requests: Arc<AtomicUsize>,
     is_stopped: Arc<AtomicBool>,
     thread: JoinHandle<Acknowledged>,
 }
 
+/// What it has sent, and how much of that was acknowledged.
 #[derive(Default)]
 pub struct Acknowledged {
     /// Each partition gets the same batch at an offset.
@@ -56,6 +60,7 @@ impl Load {
         load
     }
 
+    /// Waits until `more` further requests are acknowledged.
     pub fn wait_for_requests(&self, more: usize) {
         let now = self.requests.load(SeqCst);
         for wanted in now..=now + more {
