@@ -145,6 +145,9 @@ pub struct BrokerComparisonBenchOptions {
     /// Do not write to all free memory first; see benches/README.md.
     #[arg(long)]
     pub skip_memory_touch: bool,
+    /// The bare broker writes each batch of a keyed load to its partition's file.
+    #[arg(long)]
+    pub floor_without_journal: bool,
     /// Also write all results to this file as JSON.
     #[arg(long)]
     pub json: Option<PathBuf>,

@@ -264,6 +264,7 @@ impl BenchScenarioRunner<'_> {
             memory_bytes: usize::from(memory_mib) << 20,
             retention: run.retention,
             journal: match run.is_durable {
+                false if self.options.floor_without_journal => None,
                 true => Some(JournalKind::Synced),
                 false => run.load.keyed.then_some(JournalKind::Written),
             },
