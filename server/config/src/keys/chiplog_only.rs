@@ -22,7 +22,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("chiplog.journal", Text, Some("auto"), OneOf(&["auto", "on", "off"]), READ_ONLY,
         "Whether small batches of many partitions share one write and one sync: with `auto` not in a log directory that Kafka or an earlier release has used first."),
     row("chiplog.fast.failover", Boolean, Some("true"), Any, READ_ONLY,
-        "Whether a node that has ended or is unreachable is replaced before its timeouts are over. Set to false, only Kafka's timers apply to this node."),
+        "Whether a node that has ended or is unreachable is replaced before its timeouts are over. Set to false, only Kafka's timers apply to this node, and it does not probe others."),
     row("chiplog.validation", Text, Some("strict"), OneOf(&["none", "relaxed", "strict"]), READ_ONLY,
         "What a produced batch is refused for: `none` only lengths, `relaxed` header, CRC and counts, `strict` every record too."),
     row("chiplog.verify.bytes.per.second", Long, Some("0"), AtLeast(0), READ_ONLY,
