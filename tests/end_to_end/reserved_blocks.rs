@@ -8,8 +8,9 @@ use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::raw::{batch, produce_to};
 
 const MIB: u64 = 1 << 20;
-/// Indexes, the metadata log, the node's reserve of free space, and what the file system needs for them.
-const OTHER_BYTES_MAX: u64 = 16 * MIB;
+/// Indexes, the metadata log, and what the file system needs for them; and the node's reserve of free space, which it
+/// takes soon after each start.
+const OTHER_BYTES_MAX: u64 = 16 * MIB + 64 * MIB;
 
 #[test]
 fn ext4_gives_reserved_blocks_back() {
@@ -31,9 +32,9 @@ fn assert_no_space_is_lost(file_system: &str, reserves: Reserves) {
     let Some(disk) = LoopDisk::mount_of(file_system, 8192 * MIB) else {
         return;
     };
+    let available_at_first = disk.available_bytes();
     let directory = disk.log_directory().display().to_string();
     let mut node = Node::start_with(Setup::new().of(Target::Chiplog).set("log.dirs", &directory));
-    let available_at_first = disk.available_bytes();
     let mut written = 0;
     let lost = |written: u64| (available_at_first - disk.available_bytes()).saturating_sub(written);
     let ends: [fn(&mut Node); 2] = [|node| _ = node.stop(), Node::kill];
