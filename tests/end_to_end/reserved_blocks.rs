@@ -6,11 +6,13 @@ use std::fs;
 use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::raw::{batch, produce_to};
+use chiplog_tests::state::{SOON, reach};
 
 const MIB: u64 = 1 << 20;
-/// Indexes, the metadata log, and what the file system needs for them; and the node's reserve of free space, which it
-/// takes soon after each start.
-const OTHER_BYTES_MAX: u64 = 16 * MIB + 64 * MIB;
+/// The node takes its reserve of free space soon after each start.
+const RESERVE_BYTES: u64 = 64 * MIB;
+/// Indexes, the metadata log, and what the file system needs for them.
+const OTHER_BYTES_MAX: u64 = 16 * MIB;
 
 #[test]
 fn ext4_gives_reserved_blocks_back() {
@@ -32,9 +34,16 @@ fn assert_no_space_is_lost(file_system: &str, reserves: Reserves) {
     let Some(disk) = LoopDisk::mount_of(file_system, 8192 * MIB) else {
         return;
     };
-    let available_at_first = disk.available_bytes();
+    let available_when_empty = disk.available_bytes();
+    let wait_for_reserve = |written: u64| {
+        reach("the node has its reserve", SOON, || {
+            (disk.available_bytes() + written + RESERVE_BYTES <= available_when_empty).then_some(())
+        });
+    };
     let directory = disk.log_directory().display().to_string();
     let mut node = Node::start_with(Setup::new().of(Target::Chiplog).set("log.dirs", &directory));
+    wait_for_reserve(0);
+    let available_at_first = disk.available_bytes();
     let mut written = 0;
     let lost = |written: u64| (available_at_first - disk.available_bytes()).saturating_sub(written);
     let ends: [fn(&mut Node); 2] = [|node| _ = node.stop(), Node::kill];
@@ -65,6 +74,7 @@ fn assert_no_space_is_lost(file_system: &str, reserves: Reserves) {
         }
         end(&mut node);
         node.start_again();
+        wait_for_reserve(written);
         let lost = lost(written);
         assert!(
             lost < OTHER_BYTES_MAX,
