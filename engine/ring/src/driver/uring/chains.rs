@@ -6,6 +6,9 @@
 //! all others. A worker that has run the head of a chain runs the rest itself, without that queue
 //! (Linux 5.17 and newer, and not on a ring with `IORING_SETUP_DEFER_TASKRUN`). The submitting
 //! thread then makes no attempt of its own, and all writes of a turn cost one wake-up of a worker.
+//!
+//! The end of a head wakes the submitting thread for nothing. So a single write has none if it is the only such write,
+//! and therefore waits behind no other in that queue.
 
 use crate::disk::{DiskCallKind, MountedFileSystem};
 use crate::in_flight::IoOperationKey;
@@ -23,6 +26,8 @@ const OTHER_CHAINS_MAX: usize = 16;
 #[derive(Default)]
 pub(super) struct DiskOperationQueues {
     queues: Vec<DiskOperationQueue>,
+    /// The write in the kernel that has no head.
+    plain: Option<IoOperationKey>,
 }
 
 struct DiskOperationQueue {
@@ -67,7 +72,7 @@ impl DiskOperationQueues {
         self.queues.iter().any(DiskOperationQueue::has_next)
     }
 
-    /// Passes the entries of the next chain to `push`: at least two, and up to `room`.
+    /// Passes the entries of the next chain to `push`: up to `room`.
     pub(super) fn take_next(
         &mut self,
         room: usize,
@@ -83,7 +88,10 @@ impl DiskOperationQueues {
         };
         // Hard links, since an operation that fails must not cancel those of other files.
         let linked = squeue::Flags::ASYNC | squeue::Flags::IO_HARDLINK;
-        push(head.clone().flags(linked));
+        match (queue.work, len, self.plain) {
+            (DiskCallKind::Write, 1, None) => self.plain = Some(queue.waiting[0].0),
+            _ => push(head.clone().flags(linked)),
+        }
         for (at, (key, entry)) in queue.waiting.drain(..len).enumerate() {
             if at + 1 < len {
                 push(entry.flags(linked));
@@ -96,6 +104,7 @@ impl DiskOperationQueues {
 
     /// Any operation of the ring has ended.
     pub(super) fn on_completion(&mut self, key: IoOperationKey) {
+        self.plain.take_if(|it| *it == key);
         for queue in &mut self.queues {
             queue.ends.retain(|end| *end != key);
         }
@@ -145,7 +154,7 @@ mod tests {
         }
         assert!(chains.remove(IoOperationKey::from_user_data(3)));
         assert_eq!(next(&mut chains, 4), [HEAD, 0, 2, 4]);
-        assert_eq!(next(&mut chains, 4), [HEAD, 6]);
+        assert_eq!(next(&mut chains, 4), [6]);
         assert_eq!(next(&mut chains, 4), [HEAD, 1, 5]);
         assert!(!chains.has_next());
     }
@@ -155,13 +164,17 @@ mod tests {
         let mut chains = DiskOperationQueues::default();
         for number in 0..WRITE_CHAINS_MAX as u64 {
             add_write(&mut chains, 0, number);
-            assert_eq!(next(&mut chains, 256), [HEAD, number]);
+            let has_head = number > 0;
+            assert_eq!(
+                next(&mut chains, 256),
+                [HEAD, number][usize::from(!has_head)..]
+            );
         }
         add_write(&mut chains, 0, 100);
         add_write(&mut chains, 1, 101);
         assert_eq!(next(&mut chains, 256), [HEAD, 101]);
         assert!(!chains.has_next());
         chains.on_completion(IoOperationKey::from_user_data(0));
-        assert_eq!(next(&mut chains, 256), [HEAD, 100]);
+        assert_eq!(next(&mut chains, 256), [100]);
     }
 }
