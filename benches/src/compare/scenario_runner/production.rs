@@ -155,7 +155,12 @@ impl BenchScenarioRunner<'_> {
         }
         let mut longest_ms = vec![Vec::new(); sides.len()];
         for run in 0..self.options.runs {
-            for (servers, longest_ms) in sides.iter().zip(&mut longest_ms) {
+            // A side pays for some of what the one before has left to the disk, so the order alternates.
+            let mut turns = Vec::from_iter(sides.iter().zip(&mut longest_ms));
+            if run % 2 == 1 {
+                turns.reverse();
+            }
+            for (servers, longest_ms) in turns {
                 let load = named(&run.to_string(), load.seconds);
                 let (figures, report) = self.send(scenario, client, servers, load)?;
                 self.keep(scenario, servers.side, run, figures);
