@@ -6,6 +6,7 @@
 
 #![recursion_limit = "256"]
 
+mod active_shards;
 mod admin;
 mod coordination;
 mod handle;

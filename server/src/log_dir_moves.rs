@@ -125,7 +125,8 @@ impl LogDirMoves {
     }
 
     fn helpers(&self, node: &SharedNodeState) -> &LowPriorityThreadPool {
-        let threads = node.move_slots.count().div_ceil(node.shards);
+        // All moves may be on this shard.
+        let threads = node.move_slots.count();
         let start = || LowPriorityThreadPool::start("log-mover", threads);
         self.helpers.get_or_init(start)
     }

@@ -6,6 +6,7 @@
 
 mod faults;
 mod linearizability;
+mod moves;
 mod options;
 mod power;
 mod schedule;
@@ -26,6 +27,7 @@ use chiplog_tests::paths::target_directory;
 use chiplog_tests::share::{self, Queue};
 
 use linearizability::Porcupine;
+use moves::Moves;
 use options::Options;
 use power::Disks;
 use schedule::Schedule;
@@ -73,9 +75,15 @@ fn faults_cause_no_anomaly() {
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         let queue = has_levels_of_kafka_4(&options).then(|| {
             load.add_group_of_kafka_4();
-            Queue::start(&cluster)
+            // Share groups keep all shards active.
+            (!options.moves).then(|| Queue::start(&cluster))
         });
+        let (queue, moves) = (
+            queue.flatten(),
+            options.moves.then(|| Moves::start(&cluster)),
+        );
         run_rounds(&options, &mut cluster, &mut disks, &load, queue.as_ref());
+        drop(moves);
         if let Some(queue) = queue {
             queue.finish(&cluster);
         }
@@ -164,6 +172,9 @@ fn start_cluster(options: &Options, disks: &Disks) -> Cluster {
             };
             if has_levels_of_kafka_4(options) {
                 setup = share::quick(setup);
+            }
+            if options.moves {
+                setup = setup.set("num.shards", moves::SHARDS);
             }
             if options.flushes {
                 setup = setup.set("log.flush.interval.messages", "1");

@@ -1,8 +1,8 @@
 //! A client's connection: receives requests and sends the responses in the same order.
 //!
 //! Reading pauses while too many requests are in flight, while the shard's buffers exceed their memory limit,
-//! while a large request waits or is served, while another shard's mailbox is full, or while the client has
-//! exceeded a quota.
+//! while a large request waits or is served, while another shard's mailbox is full, while partitions move between shards,
+//! or while the client has exceeded a quota.
 //!
 //! A connection begins with the TLS handshake (`secure`) and the SASL login (`authentication`) that its listener
 //! requires, within the limits of `pending_logins`.
@@ -49,6 +49,7 @@ use crate::request::CloseReason;
 use crate::request::frame::FrameReader;
 use crate::request::response_queue::ResponseQueue;
 use crate::shard::memory_admission::LARGE_REQUEST_BYTES;
+use crate::shard::pause::Scope;
 use crate::shard::{Shard, ShardId};
 use crate::transport::{PlaintextOrTlsSocket, TransportError};
 
@@ -107,14 +108,15 @@ pub struct MovedConnection {
 }
 
 struct ReaderState {
-    /// Has arrived, and is served first.
-    request: Bytes,
+    /// They have arrived, and are served first.
+    requests: Vec<Bytes>,
+    reader: FrameReader,
     authentication: Option<Box<SaslAuthenticator>>,
     affinity: ShardAffinity,
 }
 
 impl MovedConnection {
-    /// The connection on its new shard, which first serves the request that has arrived.
+    /// The connection on its new shard, which first serves the requests that have arrived.
     pub fn arrive(self) -> Rc<ClientConnection> {
         let counted = ConnectionCount::arrived(self.listener, &self.software);
         let connection = ClientConnection::over(self.transport, self.listener, self.peer, counted);
@@ -233,12 +235,6 @@ impl ClientConnection {
         }
     }
 
-    /// Whether another shard could continue: nothing is in progress, and no quota holds the connection.
-    fn may_move(&self, shard: &Shard) -> bool {
-        let is_busy = self.partial.get() || !self.is_idle() || self.is_sending();
-        !is_busy && self.throttle.planned_end().is_none() && !shard.is_stopping()
-    }
-
     async fn read_requests(
         self: &Rc<Self>,
         shard: &Rc<Shard>,
@@ -246,19 +242,32 @@ impl ClientConnection {
     ) -> Option<()> {
         let mut frames = Vec::new();
         let mut priority = None;
-        let mut affinity = ShardAffinity::default();
+        let mut affinity = ShardAffinity::new(shard);
+        let mut reader = FrameReader::new(shard.config.socket_request_max_bytes);
         let mut sasl = match self.reader_state.take() {
             Some(moved) => {
-                affinity = moved.affinity;
-                frames.push(moved.request);
+                (frames, reader, affinity) = (moved.requests, moved.reader, moved.affinity);
+                self.partial.set(self.transport.has_partial_frame(&reader));
                 SaslState::logged_in(moved.authentication)
             }
             None => self.secure(shard).await?,
         };
-        let mut reader = FrameReader::new(shard.config.socket_request_max_bytes);
         let mut later_frames = ShardGaugeGuard::empty(ShardGaugeKind::QueuedRequests);
         loop {
             let received_at = ring::timer::now();
+            if let Some(first) = frames.first().filter(|_| sasl.is_complete())
+                && let Some(to) = affinity.next_shard(shard, self, first, &mut priority).await
+            {
+                self.reader_state.set(Some(ReaderState {
+                    requests: frames,
+                    reader,
+                    authentication: sasl.authentication,
+                    affinity,
+                }));
+                self.moves_to.set(Some(to));
+                ShardCounterKind::ConnectionsMovedAway.add(1);
+                return None;
+            }
             for (later, frame) in (0..frames.len()).rev().zip(frames.drain(..)) {
                 let times = QueuedRequestTimes::new(received_at);
                 later_frames.set(later);
@@ -279,20 +288,6 @@ impl ClientConnection {
                 shard.wait_for_room(partial, holds, &mut priority).await;
             }
             self.receive(&mut reader, &mut frames, &sasl).await?;
-            if let [request] = &frames[..]
-                && sasl.is_complete()
-                && self.may_move(shard)
-                && let Some(owner) = affinity.next_shard(shard, request)
-            {
-                self.reader_state.set(Some(ReaderState {
-                    request: frames.pop()?,
-                    authentication: sasl.authentication,
-                    affinity,
-                }));
-                self.moves_to.set(Some(owner));
-                ShardCounterKind::ConnectionsMovedAway.add(1);
-                return None;
-            }
         }
     }
 
@@ -359,6 +354,11 @@ impl ClientConnection {
             Ok(head) => head,
             Err(reason) => return self.responses.reserve().close(reason),
         };
+        let scope = match head.api.pass {
+            Some(Pass::Produce) => Scope::Produce,
+            _ => Scope::All,
+        };
+        shard.pause.wait(scope).await;
         let weight = head.weight_bytes();
         if weight < LARGE_REQUEST_BYTES {
             let mut admitted = Admission::default();

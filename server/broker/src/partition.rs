@@ -15,6 +15,7 @@ mod admit_acks_all;
 mod advance_high_watermark;
 pub mod append_as_follower;
 mod append_as_leader;
+mod change_shard;
 pub(crate) mod changes;
 mod compaction;
 pub(crate) mod delete_records;
@@ -195,20 +196,10 @@ pub struct Partition {
 struct PartitionState {
     log: PartitionLogHolder,
     role: ReplicaRole,
-    reassignment: PartitionReassignmentMetricState,
-    min_insync_replicas: usize,
+    status: Status,
     /// The brokers that may join the in-sync replicas, with the epochs of their registrations.
     live_brokers: Rc<[(BrokerId, BrokerEpoch)]>,
-    /// `Some` while writes fail.
-    write_failures: Option<LogWriteFailurePeriod>,
-    /// As a follower the replica fetches nothing before this time.
-    fetches_from: Option<Instant>,
-    /// See [`Partition::assume_all_committed`].
-    possibly_committed_below: Offset,
     disk_waits: DiskOperations,
-    rejection: Option<LastAppendRejection>,
-    conversion: DownConversionSettings,
-    throttled: ReplicaThrottleFlags,
     arriving: ValidationQueue,
     writer: Writer,
     flusher: Flusher,
@@ -217,8 +208,6 @@ struct PartitionState {
     flush_wanted: bool,
     /// See [`Partition::release_space`].
     release_wanted: bool,
-    /// A timer for `flush.ms` is running.
-    flush_timer: bool,
     /// The log is being moved to another directory.
     moving: bool,
     /// Writes whose appends are acknowledged after a flush.
@@ -226,6 +215,34 @@ struct PartitionState {
     appends: UnacknowledgedAppends,
     deletions: DeleteRecordsPurgatory,
     fetches: WaitingFetches,
+}
+
+/// The part of the state that is plain values, and so goes with the partition to another shard.
+#[derive(Clone, Copy)]
+struct Status {
+    reassignment: PartitionReassignmentMetricState,
+    min_insync_replicas: usize,
+    /// `Some` while writes fail.
+    write_failures: Option<LogWriteFailurePeriod>,
+    /// As a follower the replica fetches nothing before this time.
+    fetches_from: Option<Instant>,
+    /// See [`Partition::assume_all_committed`].
+    possibly_committed_below: Offset,
+    rejection: Option<LastAppendRejection>,
+    conversion: DownConversionSettings,
+    throttled: ReplicaThrottleFlags,
+    /// A timer for `flush.ms` is running.
+    flush_timer: bool,
+}
+
+/// A partition that is on no shard, and for which nothing waits.
+pub(crate) struct Replica {
+    topic: Arc<str>,
+    key: TopicIdPartition,
+    restoration: restoration::Restoration,
+    log: PartitionLogHolder,
+    role: ReplicaRole,
+    status: Status,
 }
 
 impl Partition {
@@ -248,27 +265,41 @@ impl Partition {
         let (start, end) = (log.local_start_offset(), log.log_end_offset());
         let high_watermark = opening.high_watermark.unwrap_or(start).clamp(start, end);
         let min_insync_replicas = settings.min_insync_replicas;
-        let counters = TopicCounters::of(key.topic_id);
-        let state = PartitionState {
+        let replica = Replica {
+            topic: opening.topic,
+            key,
+            restoration: restoration::Restoration::of(metadata),
             log: PartitionLogHolder::new(log),
             role: role::role_of(me, metadata, high_watermark, end, min_insync_replicas),
-            min_insync_replicas,
-            reassignment: PartitionReassignmentMetricState::of(metadata),
+            status: Status {
+                reassignment: PartitionReassignmentMetricState::of(metadata),
+                min_insync_replicas,
+                write_failures: None,
+                fetches_from: None,
+                possibly_committed_below: Offset::ZERO,
+                rejection: None,
+                conversion: settings.conversion,
+                throttled: ReplicaThrottleFlags::new(&settings.throttled, &key),
+                flush_timer: false,
+            },
+        };
+        Partition::new(replica, log_writer)
+    }
+
+    fn new(replica: Replica, log_writer: Rc<LogWriter>) -> Rc<Partition> {
+        let counters = TopicCounters::of(replica.key.topic_id);
+        let state = PartitionState {
+            log: replica.log,
+            role: replica.role,
+            status: replica.status,
             live_brokers: Rc::default(),
-            write_failures: None,
-            fetches_from: None,
-            possibly_committed_below: Offset::ZERO,
             disk_waits: DiskOperations::default(),
-            rejection: None,
-            conversion: settings.conversion,
-            throttled: ReplicaThrottleFlags::new(&settings.throttled, &key),
             arriving: ValidationQueue::default(),
             writer: Writer::default(),
             flusher: Flusher::default(),
             cleaner: Cleaner::default(),
             flush_wanted: false,
             release_wanted: false,
-            flush_timer: false,
             moving: false,
             unflushed: UnflushedWrites::default(),
             appends: UnacknowledgedAppends::new(counters.clone()),
@@ -276,10 +307,10 @@ impl Partition {
             fetches: WaitingFetches::default(),
         };
         Rc::new(Partition {
-            topic: opening.topic,
-            key,
+            topic: replica.topic,
+            key: replica.key,
             counters,
-            restoration: restoration::Restoration::of(metadata),
+            restoration: replica.restoration,
             state: RefCell::new(state),
             log_writer,
             task_ended: LocalNotify::new(),
@@ -291,9 +322,9 @@ impl Partition {
     /// Applies changed settings of the topic.
     pub fn configure(&self, settings: &TopicSettings) {
         let mut state = self.state.borrow_mut();
-        state.min_insync_replicas = settings.min_insync_replicas;
-        state.conversion = settings.conversion;
-        state.throttled = ReplicaThrottleFlags::new(&settings.throttled, &self.key);
+        state.status.min_insync_replicas = settings.min_insync_replicas;
+        state.status.conversion = settings.conversion;
+        state.status.throttled = ReplicaThrottleFlags::new(&settings.throttled, &self.key);
         state.log.set_config(Arc::new(settings.log.clone()));
         // The end of tiering raises the log start, and old clients may be refused now.
         state.fetches.mark_changed();
@@ -336,7 +367,7 @@ impl Partition {
 
     /// Whether and how records are converted for old clients.
     pub fn conversion(&self) -> DownConversionSettings {
-        self.state.borrow().conversion
+        self.state.borrow().status.conversion
     }
 
     /// The offset below which all records are committed, as far as this node knows.

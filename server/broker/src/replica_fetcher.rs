@@ -71,10 +71,18 @@ impl ReplicaRoleChangeListener for FetcherHook {
 impl ReplicaFetcherManager {
     /// The records by which a followed partition was behind its leader's high watermark after the last response.
     pub fn lag_of(&self, key: &TopicIdPartition) -> i64 {
-        let (leaders, by_leader) = (self.leaders.borrow(), self.by_leader.borrow());
-        let fetcher = leaders.get(key).and_then(|leader| by_leader.get(leader));
-        let lag = fetcher.and_then(|fetcher| Some(fetcher.replicas.borrow().get(key)?.lag.get()));
-        lag.unwrap_or(0)
+        self.find(key).map_or(0, |it| it.lag.get())
+    }
+
+    /// Whether a fetcher has the partition, and does nothing else with it than fetch.
+    pub(crate) fn is_fetching(&self, key: &TopicIdPartition) -> bool {
+        (self.find(key)).is_some_and(|it| it.activity.get() == fetch_state::Activity::Fetching)
+    }
+
+    pub(crate) fn on_moved_away(&self, key: &TopicIdPartition) {
+        let fetcher = self.find(key).and_then(|it| it.fetcher.upgrade());
+        fetcher.inspect(|it| it.needs_new_connection.set(true));
+        self.stop(key);
     }
 
     /// The fetches a second of the slowest fetcher that has partitions.
@@ -86,6 +94,12 @@ impl ReplicaFetcherManager {
         active
             .map(|it| it.rate.borrow().per_second(now))
             .reduce(f64::min)
+    }
+
+    fn find(&self, key: &TopicIdPartition) -> Option<Rc<fetch_state::FollowedPartition>> {
+        let (leaders, by_leader) = (self.leaders.borrow(), self.by_leader.borrow());
+        let fetcher = by_leader.get(leaders.get(key)?)?;
+        fetcher.replicas.borrow().get(key).cloned()
     }
 
     fn start(&self, shard: &Rc<Shard>, leader: BrokerId, partition: &Rc<Partition>) {

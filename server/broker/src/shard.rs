@@ -13,6 +13,7 @@ pub(crate) mod memory_admission;
 pub mod messaging;
 pub mod partition_lifecycle;
 mod partition_ownership;
+pub mod pause;
 pub mod role_change_hooks;
 pub(crate) mod routes;
 pub mod services;
@@ -79,6 +80,7 @@ pub struct Shard {
     pub outbox: Rc<ShardOutbox>,
     /// Admits large requests.
     pub admission: LargeRequestMemoryQueue,
+    pub pause: pause::Pause,
     pub quotas: Rc<ShardQuotas>,
     pub isr_changes: ProposedIsrChanges,
     pub(crate) acl_cache: AclCache,
@@ -133,6 +135,7 @@ impl Shard {
             config: config.clone(),
             outbox,
             admission: LargeRequestMemoryQueue::default(),
+            pause: pause::Pause::default(),
             quotas: Rc::new(quotas),
             isr_changes: ProposedIsrChanges::default(),
             acl_cache: AclCache::default(),
@@ -340,6 +343,10 @@ impl Shard {
 
     pub fn partitions(&self) -> Vec<Rc<Partition>> {
         self.partitions.borrow().values().cloned().collect()
+    }
+
+    pub fn partition_count(&self) -> usize {
+        self.partitions.borrow().len()
     }
 
     /// Whether the shard rejects new work.

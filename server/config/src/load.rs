@@ -410,6 +410,7 @@ fn build(
         log_dirs,
         metadata_log: MetadataLogSettings::of(v),
         num_shards: v.whole_if_set("num.shards").map(|shards| shards as usize),
+        active_shards: (v.whole_if_set("chiplog.active.shards")).map(|shards| shards as usize),
         pin_shards: pin_shards(v),
         kernel_interface: kernel_interface(v),
         inline_segment_writes: matches!(v.value("chiplog.segment.writes"), ConfigValue::Text(how) if how == "inline"),

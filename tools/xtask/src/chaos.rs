@@ -20,10 +20,11 @@ usage: cargo xtask chaos [options]
   --kraft QUORUM       KRaft controllers instead of ZooKeeper: 3.9, 4.4 or chiplog, then optionally
                        ,dynamic and ,three or ,combined
   --flush 1            all topics have flush.messages=1, so that power-all may lose nothing
+  --moves 1            partitions move between shards twice a second; no share groups work
   --porcupine 1        Porcupine checks the history too; needs Go
   --acks 1             producers do not wait for followers: the checker should find lost records";
 
-const NUMBERS: [&str; 9] = [
+const NUMBERS: [&str; 10] = [
     "seed",
     "minutes",
     "rounds",
@@ -32,6 +33,7 @@ const NUMBERS: [&str; 9] = [
     "kafka",
     "acks",
     "flush",
+    "moves",
     "porcupine",
 ];
 

@@ -42,6 +42,7 @@ pub struct SessionCache {
 #[derive(Default)]
 struct Room {
     slots_max: usize,
+    partitions_max: usize,
     sessions: usize,
     partitions: usize,
 }
@@ -82,6 +83,7 @@ impl Fetches {
             cache.resume(claim, &owner, ring::timer::now())?
         } else {
             cache.close(std::mem::take(&mut claim.id), &owner);
+            cache.share_limits(shard);
             cache.count += 1;
             let number = cache.count * shard.count() as u64 + shard.id.0 as u64;
             Session::new(Rc::downgrade(self), number, shard.routes_version())
@@ -92,6 +94,12 @@ impl Fetches {
             session: Some(session),
             fetches: Rc::downgrade(self),
         })
+    }
+
+    /// Ends a session whose client continues on another shard.
+    pub(crate) fn close_session(&self, shard: &Shard, id: i32, client: KafkaPrincipal) {
+        let owner = shard.config.authorizer.is_some().then_some(client);
+        self.cache.borrow_mut().close(id, &owner);
     }
 }
 
@@ -169,7 +177,7 @@ impl SessionCache {
         let count = i32::MAX / shard.count() as i32 - 1;
         let first = shard.id.0 as i32 * count + 1;
         // Each shard of a follower has a session, so those on a shard do not get fewer with more shards.
-        SessionCache::new([slots.div_ceil(shard.count()), slots], first..first + count)
+        SessionCache::new([slots; 2], first..first + count)
     }
 
     fn new(slots_max: [usize; 2], ids: Range<i32>) -> SessionCache {
@@ -177,11 +185,20 @@ impl SessionCache {
             by_id: HashMap::new(),
             rooms: slots_max.map(|slots_max| Room {
                 slots_max,
+                partitions_max: PARTITIONS_MAX,
                 ..Room::default()
             }),
             count: 0,
             ids: (ids.clone(), ids.end - 1),
         }
+    }
+
+    /// The active shards have the sessions of all consumers.
+    fn share_limits(&mut self, shard: &Shard) {
+        let (room, active) = (&mut self.rooms[0], shard.node.active_shards());
+        let slots = shard.config.max_incremental_fetch_session_cache_slots;
+        room.slots_max = slots.div_ceil(active);
+        room.partitions_max = PARTITIONS_MAX * shard.count() / active;
     }
 
     fn resume(
@@ -252,7 +269,7 @@ impl SessionCache {
             self.evict(id);
         }
         let room = &self.rooms[usize::from(is_follower)];
-        if room.partitions + size > PARTITIONS_MAX {
+        if room.partitions + size > room.partitions_max {
             return false;
         }
         if room.sessions < room.slots_max {
@@ -272,7 +289,7 @@ impl SessionCache {
         };
         let room = &mut self.rooms[usize::from(cached.claim.is_follower)];
         room.partitions += size - std::mem::replace(&mut cached.size, size);
-        room.partitions <= PARTITIONS_MAX
+        room.partitions <= room.partitions_max
     }
 
     fn evict(&mut self, id: i32) {

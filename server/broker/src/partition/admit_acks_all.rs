@@ -39,7 +39,7 @@ impl Partition {
     /// Records that an append was rejected before it reached the log.
     pub fn on_rejected(&self, error: ErrorCode) {
         let at = ring::timer::now();
-        self.state.borrow_mut().rejection = Some(LastAppendRejection { error, at });
+        self.state.borrow_mut().status.rejection = Some(LastAppendRejection { error, at });
     }
 
     fn log_too_few(&self, leader: &Leader) {
@@ -66,7 +66,7 @@ impl Partition {
 impl PartitionState {
     /// The outcome of an append that the log did not store.
     pub(super) fn outcome_of(&self, error: &AppendError, now: Instant) -> AppendOutcome {
-        match (error, self.rejection) {
+        match (error, self.status.rejection) {
             (AppendError::OutOfOrderSequence { .. }, Some(rejection))
                 if now < rejection.at + REMEMBERED_FOR =>
             {

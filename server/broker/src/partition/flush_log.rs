@@ -104,7 +104,7 @@ impl Partition {
         if interval_ms == i64::MAX || log.recovery_point() == log.log_end_offset() {
             return;
         }
-        if std::mem::replace(&mut state.flush_timer, true) {
+        if std::mem::replace(&mut state.status.flush_timer, true) {
             return;
         }
         let interval = Duration::from_millis(interval_ms.max(0) as u64);
@@ -117,9 +117,9 @@ impl Partition {
         });
     }
 
-    fn flush_by_time(self: &Rc<Self>) {
+    pub(super) fn flush_by_time(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
-        state.flush_timer = false;
+        state.status.flush_timer = false;
         if state.log.get().is_some() {
             state.flush_wanted = true;
             drop(state);

@@ -85,6 +85,12 @@ impl PartitionLogHolder {
         self.take(LogOwnership::Retired)
     }
 
+    /// Takes the log with its offsets, for another shard.
+    pub(super) fn hand_over(&mut self) -> PartitionLogHolder {
+        let place = std::mem::replace(&mut self.place, LogOwnership::Retired);
+        PartitionLogHolder { place, ..*self }
+    }
+
     /// Records below `end` may be in a response that is being sent.
     pub(super) fn on_sent(&mut self, end: Offset) {
         self.sent_below = self.sent_below.max(end);

@@ -12,7 +12,6 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use engine::journal::{Durability, Journals};
-use engine::log::Log;
 use engine::{CompletedAppend, RunningLogWrite};
 use node::clock;
 use ring::event::{LocalNotify, first_of};
@@ -30,6 +29,8 @@ pub struct LogWriter {
     queued: RefCell<Vec<Rc<Partition>>>,
     added: LocalNotify,
     is_running: Cell<bool>,
+    /// The number of writes since the load was last measured.
+    pub writes: Cell<usize>,
     pub journals: Journals,
     /// Empty lists that the partitions use in turn.
     pub(super) spare_appends: Cell<Vec<CompletedAppend>>,
@@ -84,6 +85,7 @@ impl LogWriter {
             first_of(complete, added).await;
             ring::yield_to_end_of_turn().await;
             std::mem::swap(&mut partitions, &mut self.queued.borrow_mut());
+            self.writes.update(|it| it + partitions.len());
             in_flight.start(&mut partitions);
             self.journals.submit();
         }
@@ -124,11 +126,14 @@ impl InFlight {
     /// Only the last write of a group wakes the task.
     fn complete(&mut self, context: &mut Context<'_>) {
         self.groups.retain_mut(|group| {
-            while let Some((partition, write)) = group.writes.last_mut() {
+            while let [later @ .., (partition, write)] = &mut group.writes[..] {
                 let Poll::Ready(written) = Pin::new(write).poll(context) else {
                     return true;
                 };
-                partition.prefetch(Log::prefetch_for_finish);
+                if let [.., (second, _), (next, _)] = later {
+                    ring::prefetch::shared(&**second);
+                    _ = next.log().map(|it| it.prefetch_for_finish());
+                }
                 partition.end_disk_wait(Kind::Write);
                 partition.finish_write(written);
                 group.writes.pop();

@@ -10,6 +10,7 @@ use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::Partition;
 
+#[derive(Clone)]
 pub struct Restoration {
     /// See [`PartitionImage::restored_end`].
     pub end: Cell<Option<Offset>>,

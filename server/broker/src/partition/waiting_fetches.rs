@@ -89,12 +89,13 @@ impl WaitingFetches {
         self.sessions.iter().for_each(Subscription::mark);
     }
 
-    /// Each fetch of a follower that is not in sync may let it join.
+    /// Each fetch of a follower that is not in sync may let it join. One that seems to lack records may have them: a fetch
+    /// of its former session can arrive after a later one.
     pub(super) fn on_replica_progress(&self, leader: &Leader) {
         for session in &self.sessions {
             let reader = session.changes.reader.get();
-            let may_join = |id| !leader.isr().contains(&id);
-            if reader.may_be_redirected || reader.follower.is_some_and(may_join) {
+            let has_news = |id| !leader.isr().contains(&id) || leader.behind().any(|it| it == id);
+            if reader.may_be_redirected || reader.follower.is_some_and(has_news) {
                 session.mark();
             }
         }

@@ -31,7 +31,7 @@ impl Partition {
         let state = self.state.borrow();
         let is_idle = state.appends.is_empty()
             && state.deletions.is_empty()
-            && state.write_failures.is_none();
+            && state.status.write_failures.is_none();
         match is_idle && !self.waits_for_disk() {
             true => drop(self.watch.take()),
             false => self.watch_deadlines(),

@@ -23,6 +23,7 @@ use crate::outbound::connection::{BrokerConnection, BrokerConnectionError, CONNE
 use crate::outbound::endpoint::endpoint_of;
 use crate::partition::Partition;
 use crate::shard::Shard;
+use crate::shard::pause::Scope;
 
 /// How long a fetch waits for writes. Most take less, and then all partitions are fetched together.
 const WRITE_WAIT_MAX: Duration = Duration::from_millis(2);
@@ -53,6 +54,8 @@ pub(super) struct ReplicaFetcher {
     pub(super) ready: LocalNotify,
     /// Partitions were added since the last request.
     has_new_partitions: Cell<bool>,
+    /// Partitions have moved to other shards. The leader serves a new connection on its shard of the remaining ones.
+    pub(super) needs_new_connection: Cell<bool>,
     /// Notified when a partition is added.
     added: LocalNotify,
     /// There was a partition whose topic has no id, because the controller was older than topic ids.
@@ -96,6 +99,7 @@ impl ReplicaFetcher {
             ready: LocalNotify::new(),
             has_new_partitions: Cell::new(false),
             has_topics_without_id: Cell::new(false),
+            needs_new_connection: Cell::new(false),
             added: LocalNotify::new(),
             rate: RefCell::new(ReplicaFetchRateMeter::new(ring::timer::now())),
         })
@@ -157,8 +161,8 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Replicates over one connection, until no partition follows this leader or a new one has waited too
-    /// long for a response.
+    /// Replicates over one connection, until no partition follows this leader, one has moved to another shard, or
+    /// a new one has waited too long for a response.
     async fn replicate(
         self: &Rc<Self>,
         shard: &Rc<Shard>,
@@ -170,7 +174,10 @@ impl ReplicaFetcher {
         let connection =
             BrokerConnection::open(listeners, &endpoint, client_id, CONNECT_TIMEOUT).await?;
         let mut has_responded = false;
-        while !self.replicas.borrow().is_empty() {
+        if self.needs_new_connection.take() {
+            self.session.borrow_mut().on_failure(None);
+        }
+        while !self.replicas.borrow().is_empty() && !self.needs_new_connection.get() {
             self.end_pauses();
             self.find_ranges(shard, &connection).await?;
             if !self.tiered.borrow().is_empty() {
@@ -207,6 +214,7 @@ impl ReplicaFetcher {
                 );
             }
             self.wait_for_writes().await;
+            shard.pause.wait(Scope::All).await;
         }
         Ok(())
     }

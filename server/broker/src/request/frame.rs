@@ -73,9 +73,8 @@ const TOGETHER_BYTES_MAX: usize = 64 * 1024;
 impl FrameReader {
     /// A reader that rejects frames above `size_max` bytes (`socket.request.max.bytes`).
     pub fn new(size_max: usize) -> FrameReader {
-        let buffer = PooledBuffer::with_capacity(FIRST_BUFFER_BYTES);
         FrameReader {
-            buffer,
+            buffer: PooledBuffer::new(),
             size_max,
             login_size_max: None,
             trusted_bytes: 0,

@@ -33,6 +33,17 @@ pub trait ShardRequest: Send + 'static {
     fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>);
 }
 
+struct Task<F>(F);
+
+impl<A: Send + 'static, F: AsyncFnOnce(Rc<Shard>) -> A + Send + 'static> ShardRequest for Task<F> {
+    type Response = A;
+
+    fn serve(self, shard: &Rc<Shard>, done: Responder<A>) {
+        let shard = shard.clone();
+        ring::spawn(async move { done.put(self.0(shard).await) });
+    }
+}
+
 /// Work for the shard whose mailbox it is in.
 pub type ShardMessage = Box<dyn FnOnce(&Rc<Shard>) + Send>;
 
@@ -231,6 +242,14 @@ impl Shard {
             responses.push(response.await);
         }
         responses
+    }
+
+    /// Runs a task on every shard, and returns their results.
+    pub async fn on_all<A: Send + 'static>(
+        self: &Rc<Self>,
+        task: impl AsyncFnOnce(Rc<Shard>) -> A + Clone + Send + 'static,
+    ) -> Vec<A> {
+        self.broadcast(|| Task(task.clone())).await
     }
 
     /// Creates a handle to pass with a request, and the future of the response that is sent through it.

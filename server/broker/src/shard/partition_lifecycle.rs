@@ -84,16 +84,8 @@ impl Shard {
             metadata,
             self.log_writer.clone(),
         );
-        partition.set_live_brokers(&self.live_brokers.borrow());
+        self.add_partition(&partition);
         self.adapt_leader_to_mode(&partition);
-        let mut partitions = self.partitions.borrow_mut();
-        if partitions
-            .insert(partition.key, partition.clone())
-            .is_none()
-        {
-            partition.counters.on_replica_opened(&partition.topic);
-        }
-        drop(partitions);
         self.count_leadership(&partition, ReplicaRoleKind::None);
         self.notify(
             &partition,
@@ -154,8 +146,7 @@ impl Shard {
 
     /// Removes a partition from the shard, and ends all work on it. Returns its log and high watermark.
     pub async fn close_partition(self: &Rc<Self>, key: &TopicIdPartition) -> Option<(Log, Offset)> {
-        let partition = self.partitions.borrow_mut().remove(key)?;
-        partition.counters.on_replica_closed();
+        let partition = self.remove_partition(key)?;
         self.notify(
             &partition,
             partition.role_kind().changes_to(ReplicaRoleKind::None),
@@ -189,6 +180,19 @@ impl Shard {
         })?;
         ring::spawn(removal.run());
         Ok(())
+    }
+
+    pub(crate) fn add_partition(&self, partition: &Rc<Partition>) {
+        partition.set_live_brokers(&self.live_brokers.borrow());
+        let former = (self.partitions.borrow_mut()).insert(partition.key, partition.clone());
+        if former.is_none() {
+            partition.counters.on_replica_opened(&partition.topic);
+        }
+    }
+
+    pub(crate) fn remove_partition(&self, key: &TopicIdPartition) -> Option<Rc<Partition>> {
+        let partition = self.partitions.borrow_mut().remove(key);
+        partition.inspect(|it| it.counters.on_replica_closed())
     }
 
     fn defer_leadership(self: &Rc<Self>, partition: &Rc<Partition>) {

@@ -4,16 +4,16 @@
 //! offline. So where a shard knows no owner, no shard has a log.
 //!
 //! The metadata shard places and releases replicas, one change at a time: while it publishes an image, or in ZooKeeper
-//! mode while it serves a controller's request.
+//! mode while it serves a controller's request. An open partition can get another owner (`shard_moves`), so a task must not
+//! wait between finding an owner and sending its request there.
 
 use std::rc::Rc;
 
 use node::TopicIdPartition;
-use node::state::partition_owners::PartitionOwnerTable;
 use node::state::shard_placement::{ReplicasToPlaceOnShards, ShardPlacementPlanner};
 
-use super::messaging::{Responder, ShardRequest};
 use super::{METADATA_SHARD, STEPS_MAX, Shard, ShardId};
+use crate::partition::Partition;
 
 impl Shard {
     /// Gives owners to the replicas that have none. When it returns, their logs may be opened.
@@ -45,6 +45,16 @@ impl Shard {
         self.owner_if_placed(key) == Some(self.id)
     }
 
+    /// The shard that owns a partition while all shards are active.
+    pub fn home(&self, key: &TopicIdPartition) -> ShardId {
+        self.owners.borrow().home_of(key).map_or(self.id, ShardId)
+    }
+
+    /// Keeps partitions on this shard until the result is dropped: for a task that looks them up after a wait.
+    pub fn keep(&self, keys: impl Iterator<Item = TopicIdPartition>) -> Vec<Rc<Partition>> {
+        keys.filter_map(|key| self.partition(&key)).collect()
+    }
+
     async fn change_placement(
         self: &Rc<Self>,
         steps: usize,
@@ -54,15 +64,14 @@ impl Shard {
         if steps == 0 {
             return;
         }
-        let node = self.node.clone();
+        let (node, before) = (self.node.clone(), self.owners.borrow().clone());
         let plan = move || node.change_placement(change);
         let owners = match steps <= STEPS_MAX {
             true => plan(),
             false => ring::compute(plan).await,
         };
-        if !owners.is_same(&self.owners.borrow()) {
-            self.broadcast(|| InstallPartitionOwnersShardRequest(owners.clone()))
-                .await;
+        if !owners.is_same(&before) {
+            self.on_all(async |there| there.update_owners()).await;
         }
     }
 
@@ -70,23 +79,12 @@ impl Shard {
     pub fn place_on_only_shard(&self, key: TopicIdPartition) {
         let mut replicas = ReplicasToPlaceOnShards::default();
         replicas.add(key, &[]);
-        self.owners.replace(
-            self.node
-                .change_placement(|planner| planner.place(replicas)),
-        );
-        self.forget_routes();
+        self.node.change_placement(|it| it.place(replicas));
+        self.update_owners();
     }
-}
 
-/// Replaces a shard's table of owners.
-struct InstallPartitionOwnersShardRequest(PartitionOwnerTable);
-
-impl ShardRequest for InstallPartitionOwnersShardRequest {
-    type Response = ();
-
-    fn serve(self, shard: &Rc<Shard>, done: Responder<()>) {
-        shard.owners.replace(self.0);
-        shard.forget_routes();
-        done.put(());
+    pub(crate) fn update_owners(&self) {
+        self.owners.replace(self.node.partition_owners());
+        self.forget_routes();
     }
 }

@@ -41,6 +41,7 @@ impl ShardRequest for ListOffsetsShardRequest {
     fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let shard = shard.clone();
         ring::spawn(async move {
+            let _kept = shard.keep(self.partitions.iter().map(|it| it.key));
             let mut searches = self.begin_remote_searches(&shard).into_iter().peekable();
             let mut results = Vec::with_capacity(self.partitions.len());
             for (place, requested) in self.partitions.iter().enumerate() {

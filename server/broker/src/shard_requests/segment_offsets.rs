@@ -32,6 +32,7 @@ impl ShardRequest for ListOffsetsV0ShardRequest {
     fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let shard = shard.clone();
         ring::spawn(async move {
+            let _kept = shard.keep(self.partitions.iter().map(|it| it.key));
             let mut results = Vec::with_capacity(self.partitions.len());
             for requested in self.partitions {
                 results.push(find(&shard, requested).await);

@@ -78,6 +78,7 @@ impl ShardRequest for DurableDeleteRecordsShardRequest {
         let keys: Vec<_> = self.0.partitions.iter().map(|part| part.key).collect();
         let (deleted, shard) = (shard.send_request(shard.id, self.0), shard.clone());
         ring::spawn(async move {
+            let _kept = shard.keep(keys.iter().copied());
             let mut results = deleted.await;
             wait_for_checkpoints(&shard, &keys, &mut results).await;
             done.put(results);

@@ -79,12 +79,13 @@ const CLIENTS_IN_CLUSTER: &[&str] = &["--test-threads=1", "--skip=secured::", "-
 const WITH_CLUSTER: EnvVariable = ("CHIPLOG_TEST_CLUSTER", "1");
 const ALL_FAULTS: EnvVariable = ("CHIPLOG_CHAOS_FAULTS", "all");
 const PORCUPINE: EnvVariable = ("CHIPLOG_CHAOS_PORCUPINE", "1");
+const MOVES: EnvVariable = ("CHIPLOG_CHAOS_MOVES", "1");
 const FLUSH: EnvVariable = ("CHIPLOG_CHAOS_FLUSH", "1");
 
 /// The runs that a full check repeats under other KRaft controllers: the program, the value of `CHIPLOG_TEST_KRAFT`,
 /// arguments and more variables.
 const KRAFT_RUNS: &[(&str, &str, &[&str], &[EnvVariable])] = &[
-    (CHAOS, "3.9,three", &[], &[ALL_FAULTS, PORCUPINE]),
+    (CHAOS, "3.9,three", &[], &[ALL_FAULTS, PORCUPINE, MOVES]),
     (
         CHAOS,
         "chiplog,combined,dynamic",

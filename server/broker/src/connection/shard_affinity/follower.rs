@@ -17,8 +17,6 @@ use protocol::wire::WireDecoder;
 
 use crate::shard::ShardId;
 
-/// The first version that identifies topics by id and has the follower in `replica_state`.
-const VERSION_MIN: i16 = 15;
 /// The epoch of a fetch that names all partitions of its session.
 const FULL: i32 = 0;
 
@@ -42,6 +40,7 @@ pub fn shard_affinity_of(
     let Some(request) = fetch_in(frame) else {
         return ShardPreference::Unknown;
     };
+    // Versions below 15 do not have this field.
     if request.replica_state.replica_id < 0 {
         return ShardPreference::Any;
     }
@@ -66,11 +65,11 @@ pub fn shard_affinity_of(
     }
 }
 
-fn fetch_in(frame: &Bytes) -> Option<FetchRequest<'_>> {
+pub fn fetch_in(frame: &Bytes) -> Option<FetchRequest<'_>> {
     let [key_high, key_low, version_high, version_low] = *frame.first_chunk()?;
     let key = i16::from_be_bytes([key_high, key_low]);
     let version = i16::from_be_bytes([version_high, version_low]);
-    if key != ApiKey::Fetch.code() || version < VERSION_MIN {
+    if key != ApiKey::Fetch.code() || !ApiKey::Fetch.spec().has_version(version) {
         return None;
     }
     let mut decoder = WireDecoder::new(frame);
@@ -112,12 +111,12 @@ mod tests {
         };
         let header = RequestHeader {
             request_api_key: ApiKey::Fetch.code(),
-            request_api_version: VERSION_MIN,
+            request_api_version: 15,
             ..Default::default()
         };
         let mut encoder = WireEncoder::new();
         header.encode(&mut encoder, 2).unwrap();
-        request.encode(&mut encoder, VERSION_MIN).unwrap();
+        request.encode(&mut encoder, 15).unwrap();
         shard_affinity_of(&encoder.finish().bytes.into(), owner_of)
     }
 
