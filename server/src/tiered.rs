@@ -24,12 +24,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use broker::outbound::connection::BrokerConnectionError;
+use broker::outbound::connection::OutboundError;
 use broker::partition::Partition;
 use broker::peers::{PeerError, Peers};
 use broker::shard::role_change_hooks::ReplicaRoleChangeListener;
 use broker::shard::services::PerShardService;
-use broker::shard::task_lock::ShardLocalAsyncMutex;
+use broker::shard::task_lock::TaskLock;
 use broker::shard::{METADATA_SHARD, Shard};
 use config::TieringConfig;
 use logging::rate_limit::LineLimit;
@@ -48,7 +48,7 @@ use queue::Queue;
 pub struct Tiered {
     copies: Queue,
     expiries: Queue,
-    restores: [ShardLocalAsyncMutex; restore::PARTITIONS_MAX],
+    restores: [TaskLock; restore::PARTITIONS_MAX],
     /// The segments that this shard has begun to copy, and has not tried to record as finished.
     unfinished: RefCell<HashMap<TopicIdPartition, Arc<Segment>>>,
     /// To the leaders of the metadata topic.
@@ -90,8 +90,8 @@ pub enum Error {
     Record(Offset, String),
 }
 
-impl From<BrokerConnectionError> for Error {
-    fn from(error: BrokerConnectionError) -> Error {
+impl From<OutboundError> for Error {
+    fn from(error: OutboundError) -> Error {
         Error::Leader(error.into())
     }
 }

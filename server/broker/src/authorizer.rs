@@ -19,10 +19,10 @@ use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use security::principal::KafkaPrincipal;
 
-use crate::authorizer::audit_log::{AclResultLoggingPolicy, AuditedAclCheck};
+use crate::authorizer::audit_log::{Audited, AuditedCheck};
 use crate::request::ApiRequest;
 use crate::shard::Shard;
-use crate::shard::acl_cache::{AclDecisionCacheKey, CachedAcls};
+use crate::shard::acl_cache::{AclCheck, CachedAcls};
 
 /// What an operation applies to.
 #[derive(Clone, Copy, Debug)]
@@ -134,22 +134,17 @@ impl RequestAuthorizer {
         resource: AclResource<'_>,
         references: usize,
     ) -> bool {
-        self.decide(
-            operation,
-            resource,
-            references,
-            AclResultLoggingPolicy::Both,
-        )
+        self.decide(operation, resource, references, Audited::Both)
     }
 
     /// For a check whose denial is no error: it filters a list, or another right may do instead.
     pub fn allows_quietly(&self, operation: AclOperation, resource: AclResource<'_>) -> bool {
-        self.decide(operation, resource, 1, AclResultLoggingPolicy::Allowed)
+        self.decide(operation, resource, 1, Audited::Allowed)
     }
 
     /// For a check that grants nothing by itself, or repeats another one.
     pub fn allows_silently(&self, operation: AclOperation, resource: AclResource<'_>) -> bool {
-        self.decide(operation, resource, 1, AclResultLoggingPolicy::Neither)
+        self.decide(operation, resource, 1, Audited::Neither)
     }
 
     /// Whether the client may get a producer id. Producers are idempotent by default, so besides
@@ -172,7 +167,7 @@ impl RequestAuthorizer {
         match context.kind {
             KraftOrZkAuthorizerKind::ZooKeeper => {
                 audit_log::log_any_topic(context, is_allowed);
-                count_result(is_allowed, AclResultLoggingPolicy::Both);
+                count_result(is_allowed, Audited::Both);
                 is_allowed
             }
             // Repeated for its log line. Kafka has none for this denial.
@@ -187,14 +182,14 @@ impl RequestAuthorizer {
         operation: AclOperation,
         resource: AclResource<'_>,
         references: usize,
-        audited: AclResultLoggingPolicy,
+        audited: Audited,
     ) -> bool {
         let Some(context) = &self.0 else {
             return true;
         };
         let (resource_type, name) = resource.type_and_name();
         let (acls, subject) = (context.acls.as_ref(), context.subject());
-        let check = AclDecisionCacheKey {
+        let check = AclCheck {
             subject,
             operation,
             resource_type,
@@ -209,7 +204,7 @@ impl RequestAuthorizer {
         if is_allowed && let Some(acls) = acls {
             acls.remember_allowed(check);
         }
-        let action = AuditedAclCheck {
+        let action = AuditedCheck {
             operation,
             resource_type,
             pattern_type: "LITERAL",
@@ -225,13 +220,11 @@ impl RequestAuthorizer {
 }
 
 /// Counts the results that are logged: a denial that only filters a list is no event for an operator.
-fn count_result(is_allowed: bool, audited: AclResultLoggingPolicy) {
+fn count_result(is_allowed: bool, audited: Audited) {
     match (audited, is_allowed) {
-        (AclResultLoggingPolicy::Both | AclResultLoggingPolicy::Allowed, true) => {
-            ShardCounterKind::AuthorizationsAllowed.add(1)
-        }
-        (AclResultLoggingPolicy::Both, false) => ShardCounterKind::AuthorizationsDenied.add(1),
-        (AclResultLoggingPolicy::Allowed, false) | (AclResultLoggingPolicy::Neither, _) => {}
+        (Audited::Both | Audited::Allowed, true) => ShardCounterKind::AuthorizationsAllowed.add(1),
+        (Audited::Both, false) => ShardCounterKind::AuthorizationsDenied.add(1),
+        (Audited::Allowed, false) | (Audited::Neither, _) => {}
     }
 }
 

@@ -51,7 +51,7 @@ use crate::request::response_queue::ResponseQueue;
 use crate::shard::memory_admission::LARGE_REQUEST_BYTES;
 use crate::shard::pause::Scope;
 use crate::shard::{Shard, ShardId};
-use crate::transport::{PlaintextOrTlsSocket, TransportError};
+use crate::transport::{Transport, TransportError};
 
 /// The maximum number of requests of a connection that have no response yet.
 const REQUESTS_IN_FLIGHT_MAX: usize = 64;
@@ -64,7 +64,7 @@ pub struct ClientConnection {
     /// The address that its requests have: `peer`, or that of a console's browser.
     client: Cell<SocketAddr>,
     principal: RefCell<KafkaPrincipal>,
-    transport: PlaintextOrTlsSocket,
+    transport: Transport,
     responses: Rc<ResponseQueue>,
     /// The number of requests up to the last one with [`RequestOrdering::Changes`].
     changes: Cell<u64>,
@@ -103,7 +103,7 @@ pub struct MovedConnection {
     principal: KafkaPrincipal,
     share_id: Option<ConnectionId>,
     software: ClientSoftware,
-    transport: PlaintextOrTlsSocket,
+    transport: Transport,
     reader_state: ReaderState,
 }
 
@@ -131,11 +131,11 @@ impl MovedConnection {
 impl ClientConnection {
     pub fn new(listener: usize, peer: SocketAddr, stream: TcpStream) -> Rc<ClientConnection> {
         let counted = ConnectionCount::accepted(listener);
-        ClientConnection::over(PlaintextOrTlsSocket::new(stream), listener, peer, counted)
+        ClientConnection::over(Transport::new(stream), listener, peer, counted)
     }
 
     fn over(
-        transport: PlaintextOrTlsSocket,
+        transport: Transport,
         listener: usize,
         peer: SocketAddr,
         counted: ConnectionCount,

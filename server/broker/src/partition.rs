@@ -65,18 +65,18 @@ use log_ownership::PartitionLogHolder;
 use log_writer::LogWriter;
 use node::TopicIdPartition;
 use node::metrics::topics::TopicCounters;
-use pending_appends::UnacknowledgedAppends;
+use pending_appends::PendingAppends;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset, TimestampMs};
 pub use replace_log::FilesGuard;
-use replica_metrics::PartitionReassignmentMetricState;
+use replica_metrics::Reassignment;
 use replication::ReplicaRole;
 use ring::event::LocalNotify;
 use stalled_disk::DiskOperations;
 use task_states::{Cleaner, Flusher, Writer};
 use throttled_replicas::ReplicaThrottleFlags;
 use waiting_fetches::WaitingFetches;
-use write_failures::LogWriteFailurePeriod;
+use write_failures::WriteFailures;
 
 /// The acknowledgements that a producer requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -212,7 +212,7 @@ struct PartitionState {
     moving: bool,
     /// Writes whose appends are acknowledged after a flush.
     unflushed: UnflushedWrites,
-    appends: UnacknowledgedAppends,
+    appends: PendingAppends,
     deletions: DeleteRecordsPurgatory,
     fetches: WaitingFetches,
 }
@@ -220,10 +220,10 @@ struct PartitionState {
 /// The part of the state that is plain values, and so goes with the partition to another shard.
 #[derive(Clone, Copy)]
 struct Status {
-    reassignment: PartitionReassignmentMetricState,
+    reassignment: Reassignment,
     min_insync_replicas: usize,
     /// `Some` while writes fail.
-    write_failures: Option<LogWriteFailurePeriod>,
+    write_failures: Option<WriteFailures>,
     /// As a follower the replica fetches nothing before this time.
     fetches_from: Option<Instant>,
     /// See [`Partition::assume_all_committed`].
@@ -272,7 +272,7 @@ impl Partition {
             log: PartitionLogHolder::new(log),
             role: role::role_of(me, metadata, high_watermark, end, min_insync_replicas),
             status: Status {
-                reassignment: PartitionReassignmentMetricState::of(metadata),
+                reassignment: Reassignment::of(metadata),
                 min_insync_replicas,
                 write_failures: None,
                 fetches_from: None,
@@ -302,7 +302,7 @@ impl Partition {
             release_wanted: false,
             moving: false,
             unflushed: UnflushedWrites::default(),
-            appends: UnacknowledgedAppends::new(counters.clone()),
+            appends: PendingAppends::new(counters.clone()),
             deletions: DeleteRecordsPurgatory::default(),
             fetches: WaitingFetches::default(),
         };

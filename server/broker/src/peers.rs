@@ -15,9 +15,7 @@ use protocol::ids::BrokerId;
 use protocol::wire::{EncodeError, WireEncoder};
 use ring::event::{First, first_of};
 
-use crate::outbound::connection::{
-    BrokerConnectionError, BrokerConnectionWithApiVersions, ResponseFrame,
-};
+use crate::outbound::connection::{OutboundError, ResponseFrame, VersionedConnection};
 use crate::outbound::endpoint::endpoint_of;
 use crate::shard::Shard;
 use crate::shard::services::PerShardService;
@@ -31,7 +29,7 @@ pub enum PeerError {
     #[error("it has left the cluster meanwhile")]
     Left,
     #[error(transparent)]
-    Connection(#[from] BrokerConnectionError),
+    Connection(#[from] OutboundError),
     /// It is of a release without this version.
     #[error("it does not support version {1} of {0:?}")]
     Unsupported(ApiKey, i16),
@@ -40,7 +38,7 @@ pub enum PeerError {
 /// The connections of one shard, by broker and API.
 #[derive(Default)]
 pub struct Peers {
-    connected: RefCell<HashMap<(BrokerId, ApiKey), Rc<BrokerConnectionWithApiVersions>>>,
+    connected: RefCell<HashMap<(BrokerId, ApiKey), Rc<VersionedConnection>>>,
     /// Brokers whose last request failed.
     failing: RefCell<HashSet<BrokerId>>,
 }
@@ -108,8 +106,7 @@ impl Peers {
             Some(peer) => peer,
             None => {
                 let endpoint = endpoint_of(shard, broker).ok_or(PeerError::Unknown)?;
-                let peer =
-                    Rc::new(BrokerConnectionWithApiVersions::open(&shard.node, &endpoint).await?);
+                let peer = Rc::new(VersionedConnection::open(&shard.node, &endpoint).await?);
                 // Concurrent requests may each open a connection. The last one is kept.
                 let mut connected = self.connected.borrow_mut();
                 connected.insert((broker, api), peer.clone());

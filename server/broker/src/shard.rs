@@ -47,12 +47,12 @@ use crate::partition::Partition;
 use crate::partition::log_writer::LogWriter;
 use crate::shard::acl_cache::AclCache;
 use crate::shard::isr_changes::ProposedIsrChanges;
-use crate::shard::memory_admission::{ExceedPermit, LargeRequestMemoryQueue};
+use crate::shard::memory_admission::{ExceedPermit, MemoryQueue};
 use crate::shard::messaging::ShardOutbox;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::routes::Routes;
 use crate::shard::services::{OptionalService, PerShardService, PerShardServiceRegistry};
-use crate::shard::task_lock::ShardLocalAsyncMutex;
+use crate::shard::task_lock::TaskLock;
 
 /// The number of a shard, from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -79,14 +79,14 @@ pub struct Shard {
     pub config: Arc<ServerConfig>,
     pub outbox: Rc<ShardOutbox>,
     /// Admits large requests.
-    pub admission: LargeRequestMemoryQueue,
+    pub admission: MemoryQueue,
     pub pause: pause::Pause,
     pub quotas: Rc<ShardQuotas>,
     pub isr_changes: ProposedIsrChanges,
     pub(crate) acl_cache: AclCache,
     /// Held while a task creates, opens or closes logs, so that a partition's directory is used by
     /// one task at a time.
-    pub log_creation: ShardLocalAsyncMutex,
+    pub log_creation: TaskLock,
     /// The partitions have the roles of an image that is not current yet, so none may get one from the current
     /// image. Changed under [`Shard::log_creation`].
     pub is_image_pending: Cell<bool>,
@@ -134,14 +134,14 @@ impl Shard {
             node,
             config: config.clone(),
             outbox,
-            admission: LargeRequestMemoryQueue::default(),
+            admission: MemoryQueue::default(),
             pause: pause::Pause::default(),
             quotas: Rc::new(quotas),
             isr_changes: ProposedIsrChanges::default(),
             acl_cache: AclCache::default(),
             routes: RefCell::default(),
             log_writer: Rc::default(),
-            log_creation: ShardLocalAsyncMutex::default(),
+            log_creation: TaskLock::default(),
             is_image_pending: Cell::new(false),
             is_in_doubt: Cell::new(false),
             metadata_offset: Cell::new(Offset(metadata_offset)),
@@ -251,7 +251,7 @@ impl Shard {
     ) {
         let pool = ring::buffer::pool();
         let begin = ring::timer::now();
-        let mut wait = memory_admission::MemoryWaitWarningTimer::begin();
+        let mut wait = memory_admission::MemoryWait::begin();
         loop {
             let messages = self.outbox.backlog() >= MESSAGE_BACKLOG_MAX;
             if !messages && (!pool.is_over_limit() || !holds() || self.has_reserve()) {

@@ -42,15 +42,15 @@ impl TransportError {
 }
 
 /// A connected socket, with its TLS state after a handshake.
-pub struct PlaintextOrTlsSocket {
+pub struct Transport {
     socket: TcpStream,
     tls: OnceCell<Box<TlsConnectionState>>,
 }
 
-impl PlaintextOrTlsSocket {
+impl Transport {
     /// A transport that is plain until a handshake (`tls_handshake`).
-    pub fn new(socket: TcpStream) -> PlaintextOrTlsSocket {
-        PlaintextOrTlsSocket {
+    pub fn new(socket: TcpStream) -> Transport {
+        Transport {
             socket,
             tls: OnceCell::new(),
         }
@@ -117,9 +117,9 @@ impl PlaintextOrTlsSocket {
     }
 
     /// Returns the transport that continues on another thread. This one can no longer use TLS.
-    pub fn hand_over(&self) -> PlaintextOrTlsSocket {
+    pub fn hand_over(&self) -> Transport {
         let tls = self.tls.get().map(|tls| Box::new(tls.hand_over()));
-        PlaintextOrTlsSocket {
+        Transport {
             socket: self.socket.hand_over(),
             tls: tls.map_or_else(OnceCell::new, OnceCell::from),
         }

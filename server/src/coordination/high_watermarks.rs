@@ -8,7 +8,7 @@ use broker::outbound::connection::error_of;
 use broker::peers::Peers;
 use broker::shard::Shard;
 use broker::shard_requests::fetch_records::FetchIsolation;
-use broker::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
+use broker::shard_requests::offset_lookup::{ListOffsetsShardRequest, OffsetLookup};
 use broker::shard_requests::remote_reads::search::Deadline;
 use broker::shard_requests::split_by_shard::PartitionsByShard;
 use engine::ListOffsetsQuery;
@@ -64,7 +64,7 @@ pub async fn of(shard: &Rc<Shard>, keys: impl Iterator<Item = TopicIdPartition>)
 async fn ask_shards(shard: &Rc<Shard>, keys: Vec<TopicIdPartition>) -> Offsets {
     let mut queries = PartitionsByShard::default();
     for key in &keys {
-        let query = ListOffsetsPartitionQuery {
+        let query = OffsetLookup {
             key: *key,
             current_leader_epoch: LeaderEpoch::NONE,
             query: ListOffsetsQuery::Latest,

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use broker::handlers::{ErrorResponseFn, RequestOrdering};
-use broker::outbound::connection::BrokerConnectionError;
+use broker::outbound::connection::OutboundError;
 use broker::request::{ApiRequest, CloseReason, RequestOutcome};
 use broker::shard::Shard;
 use bytes::Bytes;
@@ -92,8 +92,8 @@ pub fn log_failure(request: &ApiRequest, error: &ForwardingError) {
 }
 
 /// The error of a request that cannot be encoded, or of a response that cannot be decoded.
-pub fn codec_failure(error: impl Into<BrokerConnectionError>) -> ForwardingError {
-    let error: BrokerConnectionError = error.into();
+pub fn codec_failure(error: impl Into<OutboundError>) -> ForwardingError {
+    let error: OutboundError = error.into();
     ForwardingError::Failed(error.into())
 }
 

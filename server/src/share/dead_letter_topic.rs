@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use broker::peers::Peers;
 use broker::shard::services::PerShardService;
-use broker::shard::task_lock::ShardLocalAsyncMutex;
+use broker::shard::task_lock::TaskLock;
 use broker::shard::{METADATA_SHARD, Shard};
 use cluster::inter_broker::forwarding::auto_topic_creation::create_as_given;
 use cluster::metadata::change::MetadataChangeShardRequest;
@@ -62,7 +62,7 @@ pub struct Counts {
 pub struct Writers {
     /// By the leader that is written to. So a shard has one batch in memory for each broker, and a broker that hangs
     /// delays only its own.
-    locks: RefCell<HashMap<BrokerId, Rc<ShardLocalAsyncMutex>>>,
+    locks: RefCell<HashMap<BrokerId, Rc<TaskLock>>>,
     counts: RefCell<HashMap<Arc<str>, Counts>>,
 }
 
@@ -78,7 +78,7 @@ impl Writers {
         Vec::from_iter(all.iter().map(|(group, counts)| (group.clone(), *counts)))
     }
 
-    pub(super) fn lock_for(&self, leader: BrokerId) -> Rc<ShardLocalAsyncMutex> {
+    pub(super) fn lock_for(&self, leader: BrokerId) -> Rc<TaskLock> {
         self.locks.borrow_mut().entry(leader).or_default().clone()
     }
 

@@ -20,7 +20,7 @@ use std::time::Instant;
 use broker::partition::Partition;
 use broker::partition::fetch_watcher::FetchWatcher;
 use broker::shard::Shard;
-use broker::shard::task_lock::ShardLocalAsyncMutex;
+use broker::shard::task_lock::TaskLock;
 use coordinator::share::state::Refusal;
 use coordinator::share::window::{Ack, AckType, Report, Window};
 use coordinator::time::CoordinatorMonotonicMs;
@@ -52,7 +52,7 @@ pub struct SharePartition {
     writes: persist::Writes,
     waiting: Rc<wake::Waiting>,
     /// Held during a read, since two fetches would find the same records.
-    reading: ShardLocalAsyncMutex,
+    reading: TaskLock,
     /// The offsets of the last read that found no batch.
     empty: Cell<(Offset, Offset)>,
     /// The offset of the last read that had to wait for the store, and the watcher whose end allows the next.
@@ -97,7 +97,7 @@ impl SharePartition {
             members: RefCell::default(),
             writes: persist::Writes::default(),
             waiting: Rc::default(),
-            reading: ShardLocalAsyncMutex::default(),
+            reading: TaskLock::default(),
             empty: Cell::default(),
             download: RefCell::default(),
             in_flight: RefCell::new(ShardGaugeGuard::empty(ShardGaugeKind::ShareRecordsInFlight)),

@@ -1,6 +1,6 @@
 //! The errors with which a node does not start, or ends early.
 
-use broker::listeners::accept::ListenerBindError;
+use broker::listeners::accept::BindError;
 use cluster::metadata::store::MetadataStoreStartupError;
 use node::directories::LogDirectoriesError;
 use zk_mode::join_cluster::JoinClusterError;
@@ -16,7 +16,7 @@ pub enum BrokerStartOrRunError {
     Ring(#[from] ring::UringSetupError),
     /// An address cannot be bound.
     #[error(transparent)]
-    Bind(#[from] ListenerBindError),
+    Bind(#[from] BindError),
     /// The stores or logins of a listener cannot be loaded.
     #[error("{error}{}", if *.is_dynamic { DYNAMIC_SECURITY_HINT } else { "" })]
     ListenerSecurity {

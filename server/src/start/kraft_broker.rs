@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::listeners::accept::{self, BoundListener, ListenerBindError};
+use broker::listeners::accept::{self, BindError, BoundListener};
 use broker::listeners::advertised;
 use broker::shard::Shard;
 use cluster::inter_broker::dedicated_thread::DedicatedNonShardThread;
@@ -364,7 +364,7 @@ pub(super) fn close_directories(opener: KraftLogDirOpener, metadata_log: Option<
 fn bind_others(
     config: &ServerConfig,
     mut kept: Vec<BoundListener>,
-) -> Result<Vec<BoundListener>, ListenerBindError> {
+) -> Result<Vec<BoundListener>, BindError> {
     let all = config.listeners.iter().map(|listener| {
         match kept.iter().position(|it| it.listener == *listener) {
             Some(at) => Ok(kept.remove(at)),

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use broker::partition::Partition;
 use broker::shard::Shard;
-use broker::shard::task_lock::ShardLocalAsyncMutex;
+use broker::shard::task_lock::TaskLock;
 use logging::rate_limit::LineLimit;
 use node::TopicIdPartition;
 use protocol::ids::{LeaderEpoch, Offset};
@@ -28,7 +28,7 @@ const PARTITIONS_MAX: usize = 8;
 #[derive(Default)]
 pub struct Comparisons {
     done: RefCell<HashMap<TopicIdPartition, Compared>>,
-    turns: [ShardLocalAsyncMutex; PARTITIONS_MAX],
+    turns: [TaskLock; PARTITIONS_MAX],
 }
 
 struct Compared {

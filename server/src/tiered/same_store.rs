@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use broker::shard::Shard;
-use broker::shard::task_lock::ShardLocalAsyncMutex;
+use broker::shard::task_lock::TaskLock;
 use config::tiering::Backend;
 use node::clock;
 use protocol::ids::TimestampMs;
@@ -29,7 +29,7 @@ pub struct SameStore {
     is_remembered: Cell<bool>,
     /// Otherwise a result holds for one round.
     last: Cell<Option<(Instant, remote::Result<()>)>>,
-    turn: ShardLocalAsyncMutex,
+    turn: TaskLock,
 }
 
 impl Default for SameStore {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use broker::shard::Shard;
 use broker::shard::messaging::{Responder, ShardRequest};
-use broker::shard::task_lock::ShardLocalAsyncMutex;
+use broker::shard::task_lock::TaskLock;
 use cluster::metadata::publish::publish;
 use cluster::metadata::store::DECISIONS_MAX;
 use controller::ApiError;
@@ -92,7 +92,7 @@ pub(super) struct ZkAclStore {
     zookeeper: Arc<dyn ZooKeeperClient>,
     live: Arc<LiveMetadataImage>,
     requests_max: usize,
-    lock: ShardLocalAsyncMutex,
+    lock: TaskLock,
     /// The notifications up to which the image is up to date.
     seen: RefCell<BTreeMap<PatternType, NotificationCursor>>,
 }
@@ -117,7 +117,7 @@ impl ZkAclStore {
             zookeeper,
             live,
             requests_max,
-            lock: ShardLocalAsyncMutex::default(),
+            lock: TaskLock::default(),
             seen: RefCell::default(),
         }
     }

@@ -22,14 +22,14 @@ static DENIALS: LineLimit = LineLimit::new(1000, 200);
 
 /// The results of a check that are logged above TRACE.
 #[derive(Clone, Copy)]
-pub(super) enum AclResultLoggingPolicy {
+pub(super) enum Audited {
     Both,
     Allowed,
     Neither,
 }
 
 /// A check and its result.
-pub(super) struct AuditedAclCheck<'a> {
+pub(super) struct AuditedCheck<'a> {
     pub operation: AclOperation,
     pub resource_type: ResourceType,
     pub pattern_type: &'static str,
@@ -46,24 +46,20 @@ pub(super) fn logs_allowed() -> bool {
     tracing::enabled!(target: AUTHORIZER, Level::DEBUG)
 }
 
-pub(super) fn log(
-    context: &AuthorizationContext,
-    action: &AuditedAclCheck<'_>,
-    audited: AclResultLoggingPolicy,
-) {
-    let line = AuthorizerAuditLogLine { context, action };
+pub(super) fn log(context: &AuthorizationContext, action: &AuditedCheck<'_>, audited: Audited) {
+    let line = AuditLine { context, action };
     match (action.is_allowed, audited) {
-        (false, AclResultLoggingPolicy::Both) => {
+        (false, Audited::Both) => {
             if tracing::enabled!(target: AUTHORIZER, Level::INFO)
                 && let Some(more) = DENIALS.due(context.principal.as_str())
             {
                 tracing::info!(target: AUTHORIZER, "{line}{more}");
             }
         }
-        (true, AclResultLoggingPolicy::Both | AclResultLoggingPolicy::Allowed) => {
+        (true, Audited::Both | Audited::Allowed) => {
             tracing::debug!(target: AUTHORIZER, "{line}");
         }
-        (false, AclResultLoggingPolicy::Allowed) | (_, AclResultLoggingPolicy::Neither) => {
+        (false, Audited::Allowed) | (_, Audited::Neither) => {
             tracing::trace!(target: AUTHORIZER, "{line}");
         }
     }
@@ -71,7 +67,7 @@ pub(super) fn log(
 
 /// Logs the search for a topic that the client may write to, as `AclAuthorizer` does.
 pub(super) fn log_any_topic(context: &AuthorizationContext, is_allowed: bool) {
-    let action = AuditedAclCheck {
+    let action = AuditedCheck {
         operation: AclOperation::Write,
         resource_type: ResourceType::Topic,
         pattern_type: "UNKNOWN",
@@ -80,17 +76,17 @@ pub(super) fn log_any_topic(context: &AuthorizationContext, is_allowed: bool) {
         is_allowed,
         decision: None,
     };
-    log(context, &action, AclResultLoggingPolicy::Both);
+    log(context, &action, Audited::Both);
 }
 
-struct AuthorizerAuditLogLine<'a> {
+struct AuditLine<'a> {
     context: &'a AuthorizationContext,
-    action: &'a AuditedAclCheck<'a>,
+    action: &'a AuditedCheck<'a>,
 }
 
-impl fmt::Display for AuthorizerAuditLogLine<'_> {
+impl fmt::Display for AuditLine<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let AuthorizerAuditLogLine { context, action } = self;
+        let AuditLine { context, action } = self;
         let result = if action.is_allowed {
             "Allowed"
         } else {

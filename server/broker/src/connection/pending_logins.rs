@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use crate::connection::ClientConnection;
-use crate::transport::handshake_queue::TlsHandshakeCpuQueue;
+use crate::transport::handshake_queue::HandshakeQueue;
 
 /// The time for handshake and login together, unless `connections.max.idle.ms` is less. Clients time out
 /// after at most this time themselves.
@@ -35,7 +35,7 @@ pub struct PendingLogins {
     /// The sum of [`PendingLogin::counted_bytes`].
     counted_bytes: Cell<usize>,
     /// By the number of the listener.
-    handshakes: RefCell<HashMap<usize, Rc<TlsHandshakeCpuQueue>>>,
+    handshakes: RefCell<HashMap<usize, Rc<HandshakeQueue>>>,
 }
 
 struct PendingLogin {
@@ -83,7 +83,7 @@ impl PendingLogins {
     }
 
     /// The queue of a listener's TLS handshakes.
-    pub fn handshakes_of(&self, listener: usize) -> Rc<TlsHandshakeCpuQueue> {
+    pub fn handshakes_of(&self, listener: usize) -> Rc<HandshakeQueue> {
         let mut all = self.handshakes.borrow_mut();
         all.entry(listener).or_default().clone()
     }

@@ -12,7 +12,7 @@ use crate::connection::pending_logins::PendingLogins;
 use crate::connection::{ClientConnection, MovedConnection};
 use crate::shard::Shard;
 use crate::shard::services::PerShardService;
-use crate::shard::task_lock::ShardLocalAsyncMutex;
+use crate::shard::task_lock::TaskLock;
 
 /// How often connections are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -46,7 +46,7 @@ pub struct ConnectionRegistry {
     /// How often each listener was closed, by its number. Every shard is notified each time.
     closings: RefCell<HashMap<usize, u64>>,
     /// Held while the socket of a connection that has ended is closed.
-    removal: ShardLocalAsyncMutex,
+    removal: TaskLock,
     /// The number of checks in a row that have found `max.connections` exceeded.
     surplus_checks: Cell<usize>,
     pub(super) logins: PendingLogins,
@@ -241,7 +241,7 @@ mod tests {
     use super::*;
     use crate::connection::ReaderState;
     use crate::shard::ShardId;
-    use crate::transport::PlaintextOrTlsSocket;
+    use crate::transport::Transport;
 
     #[test]
     fn a_limited_number_of_ended_connections_wait_to_be_closed() {
@@ -284,7 +284,7 @@ mod tests {
                     share_id: None,
                     principal: KafkaPrincipal::anonymous(),
                     software: ConnectionCount::accepted(listener).leave(),
-                    transport: PlaintextOrTlsSocket::new(connect(peer).await.unwrap()),
+                    transport: Transport::new(connect(peer).await.unwrap()),
                     reader_state: ReaderState {
                         request: bytes::Bytes::new(),
                         authentication: None,

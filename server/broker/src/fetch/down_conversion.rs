@@ -22,7 +22,7 @@ const CHUNK_BYTES: u32 = 128 << 10;
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
 #[derive(Clone, Copy)]
-pub struct DownConversionTarget {
+pub struct Target {
     /// The format that the client supports.
     pub magic: LegacyMagic,
     /// The first offset to return.
@@ -30,7 +30,7 @@ pub struct DownConversionTarget {
 }
 
 #[derive(Default)]
-struct DownConvertedChunk {
+struct Chunk {
     set: Vec<u8>,
     /// The number of bytes read from the log; 0 if the chunk has no complete batch.
     bytes_read: usize,
@@ -44,10 +44,7 @@ struct DownConvertedChunk {
 
 /// Converts a slice of the log to an old format. The result is no longer than the slice or its
 /// first batch. It is returned with the number of converted records.
-pub async fn convert(
-    slice: RecordSlice,
-    target: DownConversionTarget,
-) -> Result<(Vec<u8>, u64), ErrorCode> {
+pub async fn convert(slice: RecordSlice, target: Target) -> Result<(Vec<u8>, u64), ErrorCode> {
     let (mut set, mut records) = (Vec::new(), 0);
     let mut at = 0;
     let mut bytes_max = slice.len() as usize;
@@ -80,9 +77,9 @@ pub async fn convert(
 async fn next(
     slice: &RecordSlice,
     at: u32,
-    target: DownConversionTarget,
+    target: Target,
     bytes_max: u32,
-) -> Result<DownConvertedChunk, ErrorCode> {
+) -> Result<Chunk, ErrorCode> {
     let mut chunk = slice.clone();
     chunk.narrow(at..at + (slice.len() - at).min(bytes_max));
     let bytes = chunk.into_bytes().await;
@@ -90,8 +87,8 @@ async fn next(
     Ok(ring::compute(move || convert_chunk(&bytes, target)).await)
 }
 
-fn convert_chunk(bytes: &Bytes, target: DownConversionTarget) -> DownConvertedChunk {
-    let mut converted = DownConvertedChunk::default();
+fn convert_chunk(bytes: &Bytes, target: Target) -> Chunk {
+    let mut converted = Chunk::default();
     while converted.bytes_read < bytes.len() {
         let one = match convert_one(&bytes[converted.bytes_read..], target) {
             Ok(Some(one)) => one,
@@ -111,7 +108,7 @@ fn convert_chunk(bytes: &Bytes, target: DownConversionTarget) -> DownConvertedCh
     converted
 }
 
-struct DownConvertedBatch {
+struct Converted {
     set: Vec<u8>,
     /// Its size in the log.
     bytes_read: usize,
@@ -120,10 +117,7 @@ struct DownConvertedBatch {
 }
 
 /// Converts the first batch. Returns `None` if it is incomplete.
-fn convert_one(
-    bytes: &[u8],
-    target: DownConversionTarget,
-) -> Result<Option<DownConvertedBatch>, ErrorCode> {
+fn convert_one(bytes: &[u8], target: Target) -> Result<Option<Converted>, ErrorCode> {
     match BatchHeader::parse(bytes) {
         Err(BatchError::Truncated { .. }) => return Ok(None),
         Err(BatchError::OtherMagic(0 | 1)) => return convert_old(bytes, target.magic),
@@ -136,7 +130,7 @@ fn convert_one(
         Err(_) => return Err(ErrorCode::CorruptMessage),
     };
     match down_convert(&batch, target.magic, target.from, DECOMPRESSED_BYTES_MAX) {
-        Ok(set) => Ok(Some(DownConvertedBatch {
+        Ok(set) => Ok(Some(Converted {
             // Transaction markers are left out.
             records: match set.is_empty() {
                 true => 0,
@@ -151,14 +145,14 @@ fn convert_one(
 }
 
 /// Converts a message of an old format, which an adopted log may contain.
-fn convert_old(bytes: &[u8], magic: LegacyMagic) -> Result<Option<DownConvertedBatch>, ErrorCode> {
+fn convert_old(bytes: &[u8], magic: LegacyMagic) -> Result<Option<Converted>, ErrorCode> {
     let mut entries = LegacyRecordSetEntryIter::new(bytes);
     let Some(Ok(entry)) = entries.next() else {
         return Ok(None);
     };
     let message = &bytes[..entries.position()];
     if entry.magic == 0 || magic == LegacyMagic::V1 {
-        return Ok(Some(DownConvertedBatch {
+        return Ok(Some(Converted {
             set: message.to_vec(),
             bytes_read: message.len(),
             records: 0,
@@ -173,7 +167,7 @@ fn convert_old(bytes: &[u8], magic: LegacyMagic) -> Result<Option<DownConvertedB
         builder.append(record.offset, timestamp, record.key, record.value);
     })
     .map_err(|_| ErrorCode::CorruptMessage)?;
-    Ok(Some(DownConvertedBatch {
+    Ok(Some(Converted {
         set: builder.finish(),
         bytes_read: message.len(),
         records,

@@ -15,7 +15,7 @@ use protocol::messages::fetch::{
 };
 
 use super::authorization::{self, denial_of};
-use super::down_conversion::{DownConversionTarget, convert};
+use super::down_conversion::{Target, convert};
 use super::params::{FORMAT_1_SINCE, FetchParams};
 use super::response::{self, Rest, begin_topic, partition_data, session_error, write_read};
 use super::session::{Session, Topic};
@@ -180,7 +180,7 @@ async fn convert_all(version: i16, session: &mut Session) {
             continue;
         };
         let from = entry.wanted.fetch_offset;
-        match convert(slice, DownConversionTarget { magic, from }).await {
+        match convert(slice, Target { magic, from }).await {
             Ok((set, records)) => {
                 (route.counters).add(TopicCounterKind::FetchMessageConversions, records);
                 read.set_records(RecordSlice::Buffer(held(set, None)));

@@ -15,8 +15,8 @@ use ring::net::{TcpListener, TcpStream};
 
 use crate::connection::ClientConnection;
 use crate::connection::registry::ConnectionRegistry;
-use crate::listeners::address_throttle::IpThrottledConnectionCloser;
-use crate::shard::task_lock::ShardLocalAsyncMutex;
+use crate::listeners::address_throttle::AddressThrottle;
+use crate::shard::task_lock::TaskLock;
 use crate::shard::{Shard, ShardId};
 
 /// The pause after an error such as too many open files.
@@ -37,7 +37,7 @@ const ADDRESS_TRY_INTERVAL: Duration = Duration::from_millis(10);
 /// Why a listener cannot be opened.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot listen on {name}://{host}:{port}: {source}{}", advice(.source))]
-pub struct ListenerBindError {
+pub struct BindError {
     name: String,
     host: String,
     port: u16,
@@ -73,7 +73,7 @@ impl BoundListener {
 }
 
 /// Binds all configured listeners, in their order.
-pub fn bind(config: &ServerConfig) -> Result<Vec<BoundListener>, ListenerBindError> {
+pub fn bind(config: &ServerConfig) -> Result<Vec<BoundListener>, BindError> {
     let listeners = config.listeners.iter();
     listeners.map(|it| bind_one(it, config)).collect()
 }
@@ -82,10 +82,10 @@ pub fn bind(config: &ServerConfig) -> Result<Vec<BoundListener>, ListenerBindErr
 pub fn bind_one(
     listener: &ListenerEndpoint,
     config: &ServerConfig,
-) -> Result<BoundListener, ListenerBindError> {
+) -> Result<BoundListener, BindError> {
     let bound = addresses(listener, &config.listeners)
         .and_then(|addresses| bind_to_one_of(&addresses, config.socket_listen_backlog_size));
-    let socket = bound.map_err(|source| ListenerBindError {
+    let socket = bound.map_err(|source| BindError {
         name: listener.name.clone(),
         host: listener.host.clone(),
         port: listener.port,
@@ -148,8 +148,8 @@ struct SocketAcceptor {
     /// The shard that got the last connection.
     turn: Cell<usize>,
     /// Held by the connection that waits for a permit.
-    admission: ShardLocalAsyncMutex,
-    address_throttle: IpThrottledConnectionCloser,
+    admission: TaskLock,
+    address_throttle: AddressThrottle,
     is_closed: Cell<bool>,
 }
 
@@ -167,8 +167,8 @@ pub fn start_accepting(shard: &Rc<Shard>, listener: usize, socket: TcpListener) 
         listener,
         socket,
         turn: Cell::new(0),
-        admission: ShardLocalAsyncMutex::default(),
-        address_throttle: IpThrottledConnectionCloser::default(),
+        admission: TaskLock::default(),
+        address_throttle: AddressThrottle::default(),
         is_closed: Cell::new(false),
     });
     for _ in 0..ACCEPTS_IN_FLIGHT {

@@ -14,11 +14,11 @@ const WAITING_MAX: usize = 1024;
 
 /// The refused connections of one listener.
 #[derive(Default)]
-pub(super) struct IpThrottledConnectionCloser {
+pub(super) struct AddressThrottle {
     waiting: Rc<Cell<usize>>,
 }
 
-impl IpThrottledConnectionCloser {
+impl AddressThrottle {
     /// Returns the connection if the rate of its address allows it.
     pub fn admit(&self, shard: &Shard, peer: SocketAddr, stream: TcpStream) -> Option<TcpStream> {
         let rates = &shard.node.address_rates;

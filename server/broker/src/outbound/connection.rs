@@ -26,7 +26,7 @@ use protocol::wire::{DecodeError, EncodeError, WireDecoder, WireEncoder};
 use ring::event::{First, LocalNotify, OneshotReceiver, OneshotSender, first_of, oneshot};
 use ring::net::{Piece, TcpStream};
 
-pub use self::negotiate_versions::BrokerConnectionWithApiVersions;
+pub use self::negotiate_versions::VersionedConnection;
 use config::listeners::SecurityProtocol;
 use logging::repeated;
 use node::state::listener_security::{ListenerSecurity, ListenerSecurityRegistry};
@@ -34,14 +34,14 @@ use node::state::listener_security::{ListenerSecurity, ListenerSecurityRegistry}
 use crate::outbound::connection::login::LoginState;
 use crate::request::SIZE_PREFIX_BYTES;
 use crate::request::frame::FrameReader;
-use crate::transport::{PlaintextOrTlsSocket, TransportError};
+use crate::transport::{Transport, TransportError};
 
 /// How long a broker may take to accept a connection, and as long for the handshake and the login.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a request to another broker failed.
 #[derive(Debug, thiserror::Error)]
-pub enum BrokerConnectionError {
+pub enum OutboundError {
     /// The address cannot be resolved or connected to.
     #[error("cannot connect: {0}")]
     Connect(#[source] io::Error),
@@ -67,7 +67,7 @@ pub struct BrokerConnection {
 }
 
 struct BrokerConnectionState {
-    transport: PlaintextOrTlsSocket,
+    transport: Transport,
     endpoint: AdvertisedEndpoint,
     /// What its host was resolved to, and when that was last found to hold.
     address: IpAddr,
@@ -105,7 +105,7 @@ enum Disconnect {
     #[error(transparent)]
     Transport(#[from] TransportError),
     #[error(transparent)]
-    Login(#[from] BrokerConnectionError),
+    Login(#[from] OutboundError),
     #[error("an answer that no request waits for")]
     Unexpected,
 }
@@ -120,19 +120,19 @@ pub struct ResponseFrame {
 
 /// The response to a request that was sent.
 #[must_use]
-pub struct PendingInterBrokerResponse {
+pub struct SentRequest {
     frame: OneshotReceiver<Bytes>,
     connection: Rc<BrokerConnectionState>,
     api: ApiKey,
     version: i16,
 }
 
-impl PendingInterBrokerResponse {
+impl SentRequest {
     /// Waits for the response. Closes the connection if it takes longer than `timeout`.
-    pub async fn response(self, timeout: Duration) -> Result<ResponseFrame, BrokerConnectionError> {
+    pub async fn response(self, timeout: Duration) -> Result<ResponseFrame, OutboundError> {
         let Ok(frame) = ring::timer::timeout(timeout, self.frame).await else {
             self.connection.transport.shutdown();
-            return Err(BrokerConnectionError::ResponseTimeout(timeout));
+            return Err(OutboundError::ResponseTimeout(timeout));
         };
         Ok(ResponseFrame {
             frame: frame.ok_or_else(|| self.connection.closed())?,
@@ -146,7 +146,7 @@ impl ResponseFrame {
     pub fn decode<'a, T>(
         &'a self,
         decode: impl FnOnce(&mut WireDecoder<'a>, i16) -> Result<T, DecodeError>,
-    ) -> Result<T, BrokerConnectionError> {
+    ) -> Result<T, OutboundError> {
         let mut decoder = WireDecoder::from_peer(&self.frame);
         let header_version = self.api.spec().response_header_version(self.version);
         ResponseHeader::decode(&mut decoder, header_version)?;
@@ -161,10 +161,10 @@ impl BrokerConnection {
         endpoint: &AdvertisedEndpoint,
         client_id: String,
         timeout: Duration,
-    ) -> Result<BrokerConnection, BrokerConnectionError> {
+    ) -> Result<BrokerConnection, OutboundError> {
         let Some(security) = listeners.of(&endpoint.name) else {
             let cause = format!("this broker's listener {} is not open", endpoint.name);
-            return Err(BrokerConnectionError::Security(cause));
+            return Err(OutboundError::Security(cause));
         };
         Self::open_with(&security, endpoint, client_id, timeout).await
     }
@@ -174,13 +174,13 @@ impl BrokerConnection {
         endpoint: &AdvertisedEndpoint,
         client_id: String,
         timeout: Duration,
-    ) -> Result<BrokerConnection, BrokerConnectionError> {
+    ) -> Result<BrokerConnection, OutboundError> {
         let stream = ring::timer::timeout(timeout, connect(endpoint, timeout)).await;
         let (stream, address) = stream
-            .map_err(|_| BrokerConnectionError::ConnectTimeout(timeout))?
-            .map_err(BrokerConnectionError::Connect)?;
+            .map_err(|_| OutboundError::ConnectTimeout(timeout))?
+            .map_err(OutboundError::Connect)?;
         let shared = Rc::new(BrokerConnectionState {
-            transport: PlaintextOrTlsSocket::new(stream),
+            transport: Transport::new(stream),
             endpoint: endpoint.clone(),
             address,
             address_checked_at: Cell::new(ring::timer::now()),
@@ -199,7 +199,7 @@ impl BrokerConnection {
         });
         let connection = BrokerConnection { shared };
         let started = ring::timer::timeout(timeout, connection.shared.start(security)).await;
-        started.map_err(|_| BrokerConnectionError::ResponseTimeout(timeout))??;
+        started.map_err(|_| OutboundError::ResponseTimeout(timeout))??;
         Ok(connection)
     }
 
@@ -209,17 +209,13 @@ impl BrokerConnection {
         api: ApiKey,
         version: i16,
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<PendingInterBrokerResponse, BrokerConnectionError> {
+    ) -> Result<SentRequest, OutboundError> {
         let mut encoder = self.begin_request(api, version)?;
         encode(&mut encoder, version)?;
         self.queue_request(api, version, encoder)
     }
 
-    fn begin_request(
-        &self,
-        api: ApiKey,
-        version: i16,
-    ) -> Result<WireEncoder, BrokerConnectionError> {
+    fn begin_request(&self, api: ApiKey, version: i16) -> Result<WireEncoder, OutboundError> {
         let shared = &self.shared;
         shared.close_if_moved();
         if shared.is_closed.get() {
@@ -242,7 +238,7 @@ impl BrokerConnection {
         api: ApiKey,
         version: i16,
         mut encoder: WireEncoder,
-    ) -> Result<PendingInterBrokerResponse, BrokerConnectionError> {
+    ) -> Result<SentRequest, OutboundError> {
         let shared = &self.shared;
         let correlation_id = shared.next_correlation_id.get();
         let size = i32::try_from(encoder.len() - SIZE_PREFIX_BYTES);
@@ -257,7 +253,7 @@ impl BrokerConnection {
         let request = Piece::Bytes(encoder.finish().bytes.into());
         shared.unsent.borrow_mut().push(request);
         shared.queued.notify();
-        Ok(PendingInterBrokerResponse {
+        Ok(SentRequest {
             frame: response,
             connection: shared.clone(),
             api,
@@ -330,10 +326,7 @@ impl BrokerConnectionState {
     }
 
     /// Completes the TLS handshake, starts the task of the connection, and logs in.
-    async fn start(
-        self: &Rc<Self>,
-        security: &ListenerSecurity,
-    ) -> Result<(), BrokerConnectionError> {
+    async fn start(self: &Rc<Self>, security: &ListenerSecurity) -> Result<(), OutboundError> {
         let protocol = security.settings.protocol;
         if self.endpoint.security_protocol != protocol.wire_id() {
             return Err(self.fail(format!(
@@ -347,7 +340,7 @@ impl BrokerConnectionState {
         if let Some(tls) = &security.tls_client {
             let connected = self.transport.connect_tls(tls, &self.endpoint.host).await;
             connected.map_err(|error| match error {
-                TransportError::Io(error) => BrokerConnectionError::Connect(error),
+                TransportError::Io(error) => OutboundError::Connect(error),
                 other => self.fail(other.to_string()),
             })?;
         }
@@ -359,7 +352,7 @@ impl BrokerConnectionState {
     }
 
     /// Logs a failure of TLS or SASL. Callers report only the first failure of a series, which is often another.
-    fn fail(&self, cause: String) -> BrokerConnectionError {
+    fn fail(&self, cause: String) -> OutboundError {
         let AdvertisedEndpoint {
             name, host, port, ..
         } = &self.endpoint;
@@ -372,16 +365,13 @@ impl BrokerConnectionState {
             );
         }
         self.security_failure.replace(Some(cause.clone()));
-        BrokerConnectionError::Security(cause)
+        OutboundError::Security(cause)
     }
 
     /// The error of requests after the connection's end.
-    fn closed(&self) -> BrokerConnectionError {
+    fn closed(&self) -> OutboundError {
         let cause = self.security_failure.borrow().clone();
-        cause.map_or(
-            BrokerConnectionError::Closed,
-            BrokerConnectionError::Security,
-        )
+        cause.map_or(OutboundError::Closed, OutboundError::Security)
     }
 
     async fn run(self: Rc<Self>) {
@@ -480,7 +470,7 @@ mod tests {
     fn send_request(
         connection: &BrokerConnection,
         broker_id: i32,
-    ) -> Result<PendingInterBrokerResponse, BrokerConnectionError> {
+    ) -> Result<SentRequest, OutboundError> {
         let request = ControlledShutdownRequest {
             broker_id,
             ..Default::default()
@@ -504,7 +494,7 @@ mod tests {
         vec![Piece::Bytes(encoder.finish().bytes.into())]
     }
 
-    async fn error_code(pending: PendingInterBrokerResponse) -> Result<i16, BrokerConnectionError> {
+    async fn error_code(pending: SentRequest) -> Result<i16, OutboundError> {
         let response = pending.response(LATE).await?;
         Ok(response
             .decode(ControlledShutdownResponse::decode)?
@@ -535,15 +525,9 @@ mod tests {
         run(async |connection, peer| {
             let [late, next] = [1, 2].map(|broker| send_request(&connection, broker).unwrap());
             let missed = late.response(SOON).await;
-            assert!(matches!(
-                missed,
-                Err(BrokerConnectionError::ResponseTimeout(SOON))
-            ));
+            assert!(matches!(missed, Err(OutboundError::ResponseTimeout(SOON))));
             let ended = error_code(next).await;
-            assert!(
-                matches!(ended, Err(BrokerConnectionError::Closed)),
-                "{ended:?}"
-            );
+            assert!(matches!(ended, Err(OutboundError::Closed)), "{ended:?}");
             assert!(connection.is_closed());
             assert!(send_request(&connection, 3).is_err());
             drop(peer);
@@ -556,10 +540,7 @@ mod tests {
             let pending = send_request(&connection, 1).unwrap();
             peer.send_pieces(response(7, 0)).await.unwrap();
             let ended = error_code(pending).await;
-            assert!(
-                matches!(ended, Err(BrokerConnectionError::Closed)),
-                "{ended:?}"
-            );
+            assert!(matches!(ended, Err(OutboundError::Closed)), "{ended:?}");
         });
     }
 }

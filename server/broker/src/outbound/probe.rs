@@ -7,7 +7,7 @@ use controller::fail_over::Probe;
 use controller::image::AdvertisedEndpoint;
 use node::SharedNodeState;
 
-use super::connection::{BrokerConnection, BrokerConnectionError, BrokerConnectionWithApiVersions};
+use super::connection::{BrokerConnection, OutboundError, VersionedConnection};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -16,7 +16,7 @@ pub async fn probe(
     node: &SharedNodeState,
     endpoint: &AdvertisedEndpoint,
 ) -> Result<BrokerConnection, Probe> {
-    let opening = BrokerConnectionWithApiVersions::open(node, endpoint);
+    let opening = VersionedConnection::open(node, endpoint);
     match ring::timer::timeout(TIMEOUT, opening).await {
         Ok(opened) => opened.map(|it| it.connection).map_err(|it| outcome_of(&it)),
         Err(_) => Err(Probe::Silent),
@@ -24,8 +24,8 @@ pub async fn probe(
 }
 
 /// What the failure of a new connection shows.
-pub fn outcome_of(error: &BrokerConnectionError) -> Probe {
-    use BrokerConnectionError::*;
+pub fn outcome_of(error: &OutboundError) -> Probe {
+    use OutboundError::*;
     match error {
         Connect(error) => match error.kind() {
             ConnectionRefused | ConnectionReset | BrokenPipe | UnexpectedEof => Probe::Refused,

@@ -23,7 +23,7 @@ use super::{Acks, AppendOutcome, DelayedProduce};
 /// How long rejections wait for the new leader.
 const NEW_LEADER_WAIT_MAX: Duration = Duration::from_secs(1);
 
-pub(super) struct UnacknowledgedAppends {
+pub(super) struct PendingAppends {
     counters: Rc<TopicCounters>,
     next_token: u64,
     /// In the order of the log's queue, each with its token there. A follower's have no size.
@@ -61,9 +61,9 @@ impl UncommittedAppend {
     }
 }
 
-impl UnacknowledgedAppends {
-    pub(super) fn new(counters: Rc<TopicCounters>) -> UnacknowledgedAppends {
-        UnacknowledgedAppends {
+impl PendingAppends {
+    pub(super) fn new(counters: Rc<TopicCounters>) -> PendingAppends {
+        PendingAppends {
             counters,
             next_token: 0,
             unwritten: VecDeque::new(),
@@ -82,7 +82,7 @@ impl UnacknowledgedAppends {
         self.unwritten.is_empty()
     }
 
-    /// The log has queued the append with [`UnacknowledgedAppends::next_token`].
+    /// The log has queued the append with [`PendingAppends::next_token`].
     pub(super) fn on_queued(&mut self, wait: DelayedProduce, size: Option<ProducedRecordSetSize>) {
         self.unwritten.push_back((self.next_token, wait, size));
         self.next_token += 1;

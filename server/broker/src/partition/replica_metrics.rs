@@ -32,19 +32,19 @@ pub struct LeaderIsrMetrics {
     /// The number of replicas, also of those that a reassignment is adding.
     pub replicas: usize,
     pub min_insync_replicas: usize,
-    pub reassignment: PartitionReassignmentMetricState,
+    pub reassignment: Reassignment,
 }
 
 /// What a partition remembers of the reassignment in its last assigned state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PartitionReassignmentMetricState {
+pub struct Reassignment {
     adding: usize,
     pub is_in_progress: bool,
 }
 
-impl PartitionReassignmentMetricState {
-    pub(super) fn of(metadata: &PartitionImage) -> PartitionReassignmentMetricState {
-        PartitionReassignmentMetricState {
+impl Reassignment {
+    pub(super) fn of(metadata: &PartitionImage) -> Reassignment {
+        Reassignment {
             adding: metadata.adding.len(),
             is_in_progress: !metadata.adding.is_empty() || !metadata.removing.is_empty(),
         }
@@ -121,7 +121,7 @@ mod tests {
                 in_sync,
                 replicas,
                 min_insync_replicas,
-                reassignment: PartitionReassignmentMetricState {
+                reassignment: Reassignment {
                     adding,
                     is_in_progress,
                 },

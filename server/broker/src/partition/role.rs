@@ -14,7 +14,7 @@ use replication::role_change_effects::ReplicaRoleKind;
 use replication::{AssignedReplicasAndIsr, Follower, Leader, MakeLeaderParams, ReplicaRole};
 
 use super::advance_high_watermark::{Completed, UNKNOWN_BYTES};
-use super::replica_metrics::PartitionReassignmentMetricState;
+use super::replica_metrics::Reassignment;
 use super::task_states::{Flusher, Writer};
 use super::{Partition, PartitionState};
 
@@ -105,8 +105,7 @@ impl Partition {
             return;
         }
         if metadata.leader_epoch == epoch {
-            self.state.borrow_mut().status.reassignment =
-                PartitionReassignmentMetricState::of(metadata);
+            self.state.borrow_mut().status.reassignment = Reassignment::of(metadata);
             let live_brokers = self.state.borrow().live_brokers.clone();
             self.on_replica_progress(|leader| {
                 leader.on_replicas_change(replicas_of(metadata));
@@ -223,7 +222,7 @@ impl PartitionState {
             update_live_brokers(leader, &self.live_brokers);
         }
         self.status.write_failures = None;
-        self.status.reassignment = PartitionReassignmentMetricState::of(metadata);
+        self.status.reassignment = Reassignment::of(metadata);
         self.advance(UNKNOWN_BYTES, completed, |role| role.become_next(next));
         match self.role.leader() {
             None if has_led && metadata.leader.is_some() => {

@@ -9,7 +9,7 @@ use super::{Partition, PartitionState};
 
 /// The times of the first and the last failure since the last successful write.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct LogWriteFailurePeriod {
+pub(super) struct WriteFailures {
     first: Instant,
     last: Instant,
 }
@@ -36,7 +36,7 @@ impl Partition {
     pub fn fail_writes_for(&self, duration: Duration) {
         let first = ring::timer::now();
         let last = first + duration;
-        self.state.borrow_mut().status.write_failures = Some(LogWriteFailurePeriod { first, last });
+        self.state.borrow_mut().status.write_failures = Some(WriteFailures { first, last });
     }
 }
 
@@ -47,7 +47,7 @@ impl PartitionState {
             Ok(_) => self.status.write_failures = None,
             Err(AppendError::WriteFailed(_)) => {
                 let first = self.status.write_failures.map_or(at, |it| it.first);
-                self.status.write_failures = Some(LogWriteFailurePeriod { first, last: at });
+                self.status.write_failures = Some(WriteFailures { first, last: at });
             }
             Err(_) => {}
         }

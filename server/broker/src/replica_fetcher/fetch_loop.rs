@@ -15,11 +15,11 @@ use protocol::ids::BrokerId;
 use replication::fetch_session::FetchSessionHandler;
 use ring::event::{First, LocalNotify, first_of};
 
-use super::fetch_rate::ReplicaFetchRateMeter;
+use super::fetch_rate::FetchRate;
 use super::fetch_state::{Activity, FollowedPartition};
 use super::topic_id_mapping::TopicNames;
 use crate::outbound::backoff::RetryBackoff;
-use crate::outbound::connection::{BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT};
+use crate::outbound::connection::{BrokerConnection, CONNECT_TIMEOUT, OutboundError};
 use crate::outbound::endpoint::endpoint_of;
 use crate::partition::Partition;
 use crate::shard::Shard;
@@ -61,16 +61,16 @@ pub(super) struct ReplicaFetcher {
     /// There was a partition whose topic has no id, because the controller was older than topic ids.
     pub(super) has_topics_without_id: Cell<bool>,
     /// The responses since the fetcher last had no partitions.
-    pub(super) rate: RefCell<ReplicaFetchRateMeter>,
+    pub(super) rate: RefCell<FetchRate>,
 }
 
 /// Why nothing can be fetched from a leader.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ReplicaFetchError {
+pub(super) enum FetchError {
     #[error("its address is not known yet")]
     NoEndpoint,
     #[error(transparent)]
-    Connection(#[from] BrokerConnectionError),
+    Connection(#[from] OutboundError),
     #[error("it refused the request: {}", .0.name())]
     Rejected(ErrorCode),
     /// The connection closed without a response, as brokers do for versions that they do not know. With KRaft the
@@ -101,7 +101,7 @@ impl ReplicaFetcher {
             has_topics_without_id: Cell::new(false),
             needs_new_connection: Cell::new(false),
             added: LocalNotify::new(),
-            rate: RefCell::new(ReplicaFetchRateMeter::new(ring::timer::now())),
+            rate: RefCell::new(FetchRate::new(ring::timer::now())),
         })
     }
 
@@ -141,8 +141,7 @@ impl ReplicaFetcher {
             while self.replicas.borrow().is_empty() {
                 self.has_topics_without_id.set(false);
                 self.ready.wait().await;
-                self.rate
-                    .replace(ReplicaFetchRateMeter::new(ring::timer::now()));
+                self.rate.replace(FetchRate::new(ring::timer::now()));
             }
             let Err(error) = self.replicate(&shard, &mut retry).await else {
                 continue;
@@ -167,8 +166,8 @@ impl ReplicaFetcher {
         self: &Rc<Self>,
         shard: &Rc<Shard>,
         retry: &mut RetryBackoff,
-    ) -> Result<(), ReplicaFetchError> {
-        let endpoint = endpoint_of(shard, self.leader).ok_or(ReplicaFetchError::NoEndpoint)?;
+    ) -> Result<(), FetchError> {
+        let endpoint = endpoint_of(shard, self.leader).ok_or(FetchError::NoEndpoint)?;
         let client_id = format!("broker-{}-fetcher-{}", shard.node.broker_id, shard.id.0);
         let listeners = &shard.node.listener_security;
         let connection =
@@ -194,10 +193,10 @@ impl ReplicaFetcher {
             self.has_new_partitions.set(false);
             let fetched = self.fetch(shard, &connection);
             match first_of(fetched, self.new_partition_timeout(&connection)).await {
-                First::A(Err(ReplicaFetchError::Connection(BrokerConnectionError::Closed)))
+                First::A(Err(FetchError::Connection(OutboundError::Closed)))
                     if !has_responded && shard.node.kraft_broker().is_none() =>
                 {
-                    return Err(ReplicaFetchError::NoResponse);
+                    return Err(FetchError::NoResponse);
                 }
                 First::A(fetched) => fetched?,
                 First::B(()) => {

@@ -7,15 +7,15 @@ const SLOTS: usize = 12;
 
 /// Counts in slots of time, so that it needs no timer, and reading changes nothing.
 #[derive(Debug)]
-pub struct ReplicaFetchRateMeter {
+pub struct FetchRate {
     began: Instant,
     /// The number of each slot since `began`, and its fetches.
     slots: [(u64, u32); SLOTS],
 }
 
-impl ReplicaFetchRateMeter {
-    pub fn new(now: Instant) -> ReplicaFetchRateMeter {
-        ReplicaFetchRateMeter {
+impl FetchRate {
+    pub fn new(now: Instant) -> FetchRate {
+        FetchRate {
             began: now,
             slots: [(0, 0); SLOTS],
         }
@@ -52,7 +52,7 @@ mod tests {
     fn the_rate_is_that_of_the_last_minute() {
         let began = Instant::now();
         let at = |ms: u64| began + Duration::from_millis(ms);
-        let mut meter = ReplicaFetchRateMeter::new(began);
+        let mut meter = FetchRate::new(began);
         assert_eq!(meter.per_second(began), 0.0);
         (0..20).for_each(|n| meter.record(at(n * 500)));
         assert_eq!(meter.per_second(at(10_000)), 2.0);

@@ -14,7 +14,7 @@ use protocol::messages::fetch::{
 };
 use replication::fetch_session::SessionFields;
 
-use super::fetch_loop::{ReplicaFetchError, ReplicaFetcher};
+use super::fetch_loop::{FetchError, ReplicaFetcher};
 use super::fetch_state::Activity;
 use crate::outbound::connection::{BrokerConnection, error_of};
 use crate::shard::Shard;
@@ -30,7 +30,7 @@ impl ReplicaFetcher {
         self: &Rc<Self>,
         shard: &Shard,
         connection: &BrokerConnection,
-    ) -> Result<(), ReplicaFetchError> {
+    ) -> Result<(), FetchError> {
         let version = self.version(shard);
         let request = self.request(shard, version);
         let timeout = shard.config.replication.socket_timeout;
@@ -48,7 +48,7 @@ impl ReplicaFetcher {
             | ErrorCode::FetchSessionTopicIdError) => {
                 self.session.borrow_mut().on_failure(Some(error))
             }
-            error => return Err(ReplicaFetchError::Rejected(error)),
+            error => return Err(FetchError::Rejected(error)),
         }
         Ok(())
     }

@@ -13,10 +13,10 @@ use protocol::messages::list_offsets::{
 };
 use replication::LeaderFetchResult;
 
-use super::fetch_loop::{ReplicaFetchError, ReplicaFetcher};
+use super::fetch_loop::{FetchError, ReplicaFetcher};
 use super::fetch_state::FollowedPartition;
 use crate::outbound::connection::{
-    BrokerConnection, BrokerConnectionError, PendingInterBrokerResponse, ResponseFrame, error_of,
+    BrokerConnection, OutboundError, ResponseFrame, SentRequest, error_of,
 };
 use crate::shard::Shard;
 
@@ -38,7 +38,7 @@ impl ReplicaFetcher {
         self: &Rc<Self>,
         shard: &Shard,
         connection: &BrokerConnection,
-    ) -> Result<(), ReplicaFetchError> {
+    ) -> Result<(), FetchError> {
         let replicas = std::mem::take(&mut *self.out_of_range.borrow_mut());
         if replicas.is_empty() {
             return Ok(());
@@ -56,7 +56,7 @@ impl ReplicaFetcher {
         shard: &Shard,
         connection: &BrokerConnection,
         replicas: &[Rc<FollowedPartition>],
-    ) -> Result<(), ReplicaFetchError> {
+    ) -> Result<(), FetchError> {
         let timeout = shard.config.replication.socket_timeout;
         let ends = send_request(shard, connection, replicas, OffsetQuery::End)?;
         let starts = send_request(shard, connection, replicas, OffsetQuery::Start)?;
@@ -87,7 +87,7 @@ pub(super) fn send_request(
     connection: &BrokerConnection,
     replicas: &[Rc<FollowedPartition>],
     bound: OffsetQuery,
-) -> Result<PendingInterBrokerResponse, BrokerConnectionError> {
+) -> Result<SentRequest, OutboundError> {
     let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
     for FollowedPartition { partition, .. } in replicas.iter().map(|replica| &**replica) {
         let partitions = topics.entry(&partition.topic).or_default();
@@ -116,9 +116,7 @@ pub(super) fn send_request(
     connection.send_request(ApiKey::ListOffsets, version, encode)
 }
 
-pub(super) fn offsets(
-    received: &ResponseFrame,
-) -> Result<OffsetsByPartition, BrokerConnectionError> {
+pub(super) fn offsets(received: &ResponseFrame) -> Result<OffsetsByPartition, OutboundError> {
     let response = received.decode(ListOffsetsResponse::decode)?;
     let mut offsets = OffsetsByPartition::new();
     for topic in &response.topics {

@@ -27,7 +27,7 @@ use tiering::Segment;
 use super::fetch_loop::ReplicaFetcher;
 use super::fetch_state::{Activity, FollowedPartition};
 use super::leader_log_range::{OffsetQuery, OffsetsByPartition, offsets, send_request};
-use crate::outbound::connection::{BrokerConnection, BrokerConnectionError};
+use crate::outbound::connection::{BrokerConnection, OutboundError};
 use crate::shard::Shard;
 
 /// The version of OffsetForLeaderEpoch since Kafka 2.8.
@@ -66,7 +66,7 @@ impl ReplicaFetcher {
         self: &Rc<Self>,
         shard: &Rc<Shard>,
         connection: &BrokerConnection,
-    ) -> Result<(), BrokerConnectionError> {
+    ) -> Result<(), OutboundError> {
         let replicas = self.tiered.take();
         let searched = self.search(shard, connection, &replicas).await;
         for replica in replicas
@@ -83,7 +83,7 @@ impl ReplicaFetcher {
         shard: &Rc<Shard>,
         connection: &BrokerConnection,
         replicas: &[Rc<FollowedPartition>],
-    ) -> Result<(), BrokerConnectionError> {
+    ) -> Result<(), OutboundError> {
         let timeout = shard.config.replication.socket_timeout;
         let starts = send_request(shard, connection, replicas, OffsetQuery::Start)?;
         let local_starts = send_request(shard, connection, replicas, OffsetQuery::LocalStart)?;
@@ -216,7 +216,7 @@ async fn confirm(
     shard: &Shard,
     connection: &BrokerConnection,
     searches: &[Search],
-) -> Result<Vec<bool>, BrokerConnectionError> {
+) -> Result<Vec<bool>, OutboundError> {
     let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for search in searches {
         let partition = &search.replica.partition;

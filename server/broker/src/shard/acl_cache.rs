@@ -21,12 +21,12 @@ pub struct AclCache(RefCell<Option<Rc<CachedAcls>>>);
 /// One version of the ACLs, and checks that it allows.
 pub(crate) struct CachedAcls {
     pub index: AclIndex,
-    allowed: RefCell<Vec<AllowedAclCheckCacheEntry>>,
+    allowed: RefCell<Vec<AllowedCheck>>,
 }
 
 /// All that a decision depends on, besides the ACLs and the result without ACLs, which only a restart changes.
 #[derive(Clone, Copy)]
-pub(crate) struct AclDecisionCacheKey<'a> {
+pub(crate) struct AclCheck<'a> {
     pub subject: AclSubject<'a>,
     pub operation: AclOperation,
     pub resource_type: ResourceType,
@@ -34,7 +34,7 @@ pub(crate) struct AclDecisionCacheKey<'a> {
 }
 
 #[derive(Clone, Default)]
-struct AllowedAclCheckCacheEntry {
+struct AllowedCheck {
     /// `None` in an unused slot.
     action: Option<(IpAddr, AclOperation, ResourceType)>,
     principal: String,
@@ -55,7 +55,7 @@ impl AclCache {
 }
 
 impl CachedAcls {
-    pub(crate) fn has_allowed(&self, check: AclDecisionCacheKey<'_>) -> bool {
+    pub(crate) fn has_allowed(&self, check: AclCheck<'_>) -> bool {
         self.allowed.borrow().get(check.slot()).is_some_and(|it| {
             it.action == Some(check.action())
                 && it.principal == check.subject.principal
@@ -63,12 +63,12 @@ impl CachedAcls {
         })
     }
 
-    pub(crate) fn remember_allowed(&self, check: AclDecisionCacheKey<'_>) {
+    pub(crate) fn remember_allowed(&self, check: AclCheck<'_>) {
         if check.subject.principal.len() + check.name.len() > NAMES_BYTES_MAX {
             return;
         }
         let mut allowed = self.allowed.borrow_mut();
-        allowed.resize_with(SLOTS, AllowedAclCheckCacheEntry::default);
+        allowed.resize_with(SLOTS, AllowedCheck::default);
         let slot = &mut allowed[check.slot()];
         slot.action = Some(check.action());
         check.subject.principal.clone_into(&mut slot.principal);
@@ -76,7 +76,7 @@ impl CachedAcls {
     }
 }
 
-impl AclDecisionCacheKey<'_> {
+impl AclCheck<'_> {
     fn action(self) -> (IpAddr, AclOperation, ResourceType) {
         (self.subject.address, self.operation, self.resource_type)
     }
@@ -97,9 +97,9 @@ impl AclDecisionCacheKey<'_> {
 mod tests {
     use super::*;
 
-    fn check<'a>(principal: &'a str, host: u32, name: &'a str) -> AclDecisionCacheKey<'a> {
+    fn check<'a>(principal: &'a str, host: u32, name: &'a str) -> AclCheck<'a> {
         let address = IpAddr::V4(host.into());
-        AclDecisionCacheKey {
+        AclCheck {
             subject: AclSubject { principal, address },
             operation: AclOperation::Write,
             resource_type: ResourceType::Topic,
@@ -121,7 +121,7 @@ mod tests {
             check("User:Aa", 1, "BB"),
             check("User:A", 1, "aAa"),
             check("User:Aa", 257, "Aa"),
-            AclDecisionCacheKey {
+            AclCheck {
                 resource_type: ResourceType::Group,
                 ..allowed
             },
@@ -131,7 +131,7 @@ mod tests {
             assert!(!acls.has_allowed(other));
         }
         let operation = AclOperation::Read;
-        assert!(!acls.has_allowed(AclDecisionCacheKey {
+        assert!(!acls.has_allowed(AclCheck {
             operation,
             ..allowed
         }));

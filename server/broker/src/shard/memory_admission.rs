@@ -22,7 +22,7 @@ const LOGGED_AFTER: Duration = Duration::from_secs(5);
 
 /// The queue of large requests on one shard.
 #[derive(Default)]
-pub struct LargeRequestMemoryQueue {
+pub struct MemoryQueue {
     waiting: RefCell<VecDeque<u64>>,
     next: Cell<u64>,
     /// Has one more reference for each permit. Responses may be dropped on another thread.
@@ -49,11 +49,11 @@ impl MemoryPermit {
     }
 }
 
-impl LargeRequestMemoryQueue {
+impl MemoryQueue {
     /// Waits for a permit of `bytes`.
     pub async fn admit(&self, bytes: usize) -> MemoryPermit {
-        let turn = LargeRequestMemoryQueueEntry::new(self);
-        let mut wait = MemoryWaitWarningTimer::begin();
+        let turn = QueueEntry::new(self);
+        let mut wait = MemoryWait::begin();
         while !self.may_begin(turn.number, bytes) {
             wait.log_if_long();
             ring::timer::sleep(MEMORY_CHECK_INTERVAL).await;
@@ -85,11 +85,11 @@ impl LargeRequestMemoryQueue {
 }
 
 /// A client's wait for memory, which is logged once if it lasts.
-pub struct MemoryWaitWarningTimer(Option<Instant>);
+pub struct MemoryWait(Option<Instant>);
 
-impl MemoryWaitWarningTimer {
-    pub fn begin() -> MemoryWaitWarningTimer {
-        MemoryWaitWarningTimer(Some(ring::timer::now() + LOGGED_AFTER))
+impl MemoryWait {
+    pub fn begin() -> MemoryWait {
+        MemoryWait(Some(ring::timer::now() + LOGGED_AFTER))
     }
 
     /// The client still waits.
@@ -104,20 +104,20 @@ impl MemoryWaitWarningTimer {
 }
 
 /// A position in the queue, released on drop.
-struct LargeRequestMemoryQueueEntry<'a> {
-    admission: &'a LargeRequestMemoryQueue,
+struct QueueEntry<'a> {
+    admission: &'a MemoryQueue,
     number: u64,
 }
 
-impl<'a> LargeRequestMemoryQueueEntry<'a> {
-    fn new(admission: &'a LargeRequestMemoryQueue) -> LargeRequestMemoryQueueEntry<'a> {
+impl<'a> QueueEntry<'a> {
+    fn new(admission: &'a MemoryQueue) -> QueueEntry<'a> {
         let number = admission.next.replace(admission.next.get() + 1);
         admission.waiting.borrow_mut().push_back(number);
-        LargeRequestMemoryQueueEntry { admission, number }
+        QueueEntry { admission, number }
     }
 }
 
-impl Drop for LargeRequestMemoryQueueEntry<'_> {
+impl Drop for QueueEntry<'_> {
     fn drop(&mut self) {
         let mut waiting = self.admission.waiting.borrow_mut();
         waiting.retain(|number| *number != self.number);
@@ -136,7 +136,7 @@ mod tests {
         };
         let mut runtime = ring::Runtime::new(options).expect("a ring");
         runtime.block_on(async {
-            let admission = LargeRequestMemoryQueue::default();
+            let admission = MemoryQueue::default();
             let soon = Duration::from_millis(20);
             let larger_than_all = admission.admit(5000).await;
             assert!(

@@ -8,7 +8,7 @@ use std::task::{Poll, Waker};
 /// An asynchronous mutex without data, for the tasks of one shard. They get it in the order of their arrival,
 /// so a loop that takes it for each step lets waiting tasks run between two steps.
 #[derive(Default)]
-pub struct ShardLocalAsyncMutex {
+pub struct TaskLock {
     /// By the number of their arrival. The first one holds the lock.
     tasks: RefCell<BTreeMap<u64, Waker>>,
     arrivals: Cell<u64>,
@@ -16,16 +16,16 @@ pub struct ShardLocalAsyncMutex {
 
 /// Releases the lock when dropped.
 #[must_use]
-pub struct ShardLocalAsyncMutexGuard<'a> {
-    lock: &'a ShardLocalAsyncMutex,
+pub struct TaskLockGuard<'a> {
+    lock: &'a TaskLock,
     number: u64,
 }
 
-impl ShardLocalAsyncMutex {
+impl TaskLock {
     /// Waits until all earlier tasks have released the lock, or no longer wait for it.
-    pub async fn lock(&self) -> ShardLocalAsyncMutexGuard<'_> {
+    pub async fn lock(&self) -> TaskLockGuard<'_> {
         let number = self.arrivals.replace(self.arrivals.get() + 1);
-        let guard = ShardLocalAsyncMutexGuard { lock: self, number };
+        let guard = TaskLockGuard { lock: self, number };
         poll_fn(|cx| {
             let mut tasks = self.tasks.borrow_mut();
             tasks.insert(number, cx.waker().clone());
@@ -44,7 +44,7 @@ impl ShardLocalAsyncMutex {
     }
 }
 
-impl Drop for ShardLocalAsyncMutexGuard<'_> {
+impl Drop for TaskLockGuard<'_> {
     fn drop(&mut self) {
         let mut tasks = self.lock.tasks.borrow_mut();
         tasks.remove(&self.number);

@@ -20,7 +20,7 @@ type Found = Result<Option<TimestampAndOffset>, ErrorCode>;
 
 /// One partition of a ListOffsets request.
 #[derive(Clone, Copy)]
-pub struct ListOffsetsPartitionQuery {
+pub struct OffsetLookup {
     pub key: TopicIdPartition,
     /// The client's current leader epoch, or -1.
     pub current_leader_epoch: LeaderEpoch,
@@ -29,7 +29,7 @@ pub struct ListOffsetsPartitionQuery {
 
 /// One ListOffsets request's partitions on one shard.
 pub struct ListOffsetsShardRequest {
-    pub partitions: Vec<ListOffsetsPartitionQuery>,
+    pub partitions: Vec<OffsetLookup>,
     /// Determines the latest offset.
     pub isolation: FetchIsolation,
     pub deadline: Deadline,
@@ -80,7 +80,7 @@ impl ListOffsetsShardRequest {
 /// Looks up one partition of this shard.
 pub async fn find(
     shard: &Shard,
-    requested: &ListOffsetsPartitionQuery,
+    requested: &OffsetLookup,
     isolation: FetchIsolation,
     deadline: Deadline,
 ) -> Found {
@@ -151,7 +151,7 @@ pub fn epoch_of_last_record(log: &Log) -> Option<LeaderEpoch> {
 }
 
 /// One partition of an OffsetForLeaderEpoch request.
-pub struct EpochEndOffsetPartitionQuery {
+pub struct EpochLookup {
     pub key: TopicIdPartition,
     /// The client's current leader epoch, or -1.
     pub current_leader_epoch: LeaderEpoch,
@@ -161,7 +161,7 @@ pub struct EpochEndOffsetPartitionQuery {
 
 /// One OffsetForLeaderEpoch request's partitions on one shard.
 pub struct EpochEndOffsetsShardRequest {
-    pub partitions: Vec<EpochEndOffsetPartitionQuery>,
+    pub partitions: Vec<EpochLookup>,
 }
 
 impl ShardRequest for EpochEndOffsetsShardRequest {

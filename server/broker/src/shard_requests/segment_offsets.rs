@@ -13,7 +13,7 @@ use crate::shard::Shard;
 use crate::shard::messaging::{Responder, ShardRequest};
 
 /// One partition of a ListOffsets request of version 0.
-pub struct ListOffsetsV0PartitionQuery {
+pub struct SegmentsQuery {
     pub key: TopicIdPartition,
     /// The requested segments.
     pub query: ListOffsetsQuery,
@@ -23,7 +23,7 @@ pub struct ListOffsetsV0PartitionQuery {
 
 /// One request's partitions on one shard. The response has the offsets of each, newest first.
 pub struct ListOffsetsV0ShardRequest {
-    pub partitions: Vec<ListOffsetsV0PartitionQuery>,
+    pub partitions: Vec<SegmentsQuery>,
 }
 
 impl ShardRequest for ListOffsetsV0ShardRequest {
@@ -42,10 +42,7 @@ impl ShardRequest for ListOffsetsV0ShardRequest {
     }
 }
 
-async fn find(
-    shard: &Shard,
-    requested: ListOffsetsV0PartitionQuery,
-) -> Result<Vec<Offset>, ErrorCode> {
+async fn find(shard: &Shard, requested: SegmentsQuery) -> Result<Vec<Offset>, ErrorCode> {
     let partition = shard.partition(&requested.key);
     let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
     let high_watermark = partition.leader()?.high_watermark();

@@ -4,13 +4,13 @@
 //! in the queue of the computing threads, which other listeners and large requests need too. A connection that
 //! is closed leaves the queue, so nothing is computed for it.
 
-use crate::shard::task_lock::ShardLocalAsyncMutex;
+use crate::shard::task_lock::TaskLock;
 
 /// The steps of handshakes that wait for a computing thread.
 #[derive(Default)]
-pub struct TlsHandshakeCpuQueue(ShardLocalAsyncMutex);
+pub struct HandshakeQueue(TaskLock);
 
-impl TlsHandshakeCpuQueue {
+impl HandshakeQueue {
     /// Runs `step` on a computing thread, after the steps that were queued earlier.
     pub async fn compute<T: Send + 'static>(&self, step: impl FnOnce() -> T + Send + 'static) -> T {
         let _turn = self.0.lock().await;
@@ -30,10 +30,7 @@ mod tests {
     fn steps_run_in_order_without_those_that_were_dropped() {
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         runtime.block_on(async {
-            let (queue, order) = (
-                TlsHandshakeCpuQueue::default(),
-                Arc::new(Mutex::new(vec![])),
-            );
+            let (queue, order) = (HandshakeQueue::default(), Arc::new(Mutex::new(vec![])));
             let begin = |step: Pin<&mut dyn Future<Output = ()>>| {
                 assert!(
                     step.poll(&mut Context::from_waker(Waker::noop()))

@@ -40,7 +40,7 @@ macro_rules! with_status {
 }
 
 /// One side of a handshake.
-pub struct TlsHandshakeState {
+pub struct HandshakeState {
     connection: RustlsConnection,
     /// The records of an incomplete handshake message. rustls refers to them in every call.
     fragments: Vec<u8>,
@@ -51,31 +51,31 @@ pub struct TlsHandshakeState {
 
 /// What rustls needs after one of its states was handled.
 #[derive(PartialEq, Eq)]
-enum TlsHandshakeNextStep {
+enum NextStep {
     Continue,
     MoreInput,
     PeerClosed,
 }
 
-impl TlsHandshakeState {
-    pub fn of_server(config: Arc<ServerConfig>) -> Result<TlsHandshakeState, TlsFailure> {
+impl HandshakeState {
+    pub fn of_server(config: Arc<ServerConfig>) -> Result<HandshakeState, TlsFailure> {
         let connection = UnbufferedServerConnection::new(config)?;
-        Ok(TlsHandshakeState::new(RustlsConnection::Server(connection)))
+        Ok(HandshakeState::new(RustlsConnection::Server(connection)))
     }
 
     /// A client whose hello is in its output. This generates a key.
     pub fn of_client(
         config: Arc<ClientConfig>,
         server: ServerName<'static>,
-    ) -> Result<TlsHandshakeState, TlsFailure> {
+    ) -> Result<HandshakeState, TlsFailure> {
         let connection = UnbufferedClientConnection::new(config, server)?;
-        let mut state = TlsHandshakeState::new(RustlsConnection::Client(connection));
+        let mut state = HandshakeState::new(RustlsConnection::Client(connection));
         state.process(&mut [])?;
         Ok(state)
     }
 
-    fn new(connection: RustlsConnection) -> TlsHandshakeState {
-        TlsHandshakeState {
+    fn new(connection: RustlsConnection) -> HandshakeState {
+        HandshakeState {
             connection,
             fragments: Vec::new(),
             output: Vec::new(),
@@ -168,9 +168,9 @@ impl TlsHandshakeState {
                 handle(status, &mut consumed, &mut self.output)
             });
             match next {
-                Ok(TlsHandshakeNextStep::Continue) => {}
-                Ok(TlsHandshakeNextStep::MoreInput) => return Ok(consumed),
-                Ok(TlsHandshakeNextStep::PeerClosed) => self.is_closed_by_peer = true,
+                Ok(NextStep::Continue) => {}
+                Ok(NextStep::MoreInput) => return Ok(consumed),
+                Ok(NextStep::PeerClosed) => self.is_closed_by_peer = true,
                 Err(error) => {
                     self.collect_alert();
                     return Err(TlsFailure::Protocol(error));
@@ -194,19 +194,19 @@ fn handle<Side>(
     status: UnbufferedStatus<'_, '_, Side>,
     consumed: &mut usize,
     output: &mut Vec<u8>,
-) -> Result<TlsHandshakeNextStep, rustls::Error> {
+) -> Result<NextStep, rustls::Error> {
     *consumed += status.discard;
     match status.state? {
         ConnectionState::EncodeTlsData(data) => encode(data, output),
         // The output is sent before anything else.
         ConnectionState::TransmitTlsData(data) => data.done(),
-        ConnectionState::PeerClosed => return Ok(TlsHandshakeNextStep::PeerClosed),
+        ConnectionState::PeerClosed => return Ok(NextStep::PeerClosed),
         ConnectionState::WriteTraffic(_)
         | ConnectionState::BlockedHandshake
-        | ConnectionState::Closed => return Ok(TlsHandshakeNextStep::MoreInput),
+        | ConnectionState::Closed => return Ok(NextStep::MoreInput),
         other => return Err(rustls::Error::General(format!("unexpected {other:?}"))),
     }
-    Ok(TlsHandshakeNextStep::Continue)
+    Ok(NextStep::Continue)
 }
 
 fn encode<Side>(mut data: EncodeTlsData<'_, Side>, output: &mut Vec<u8>) {

@@ -20,7 +20,7 @@ use security::tls::{KeyAndTrustStoreDigests, TlsSettings};
 use crate::shard::Shard;
 use crate::shard::messaging::{Responder, ShardRequest};
 use crate::shard::services::OptionalService;
-use crate::shard::task_lock::ShardLocalAsyncMutex;
+use crate::shard::task_lock::TaskLock;
 
 /// How often the files are read. Changed files are loaded when two reads find the same contents, since a
 /// file that is half written may be valid too.
@@ -31,13 +31,13 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// The changes of stores that are not in effect, on the metadata shard.
 #[derive(Default)]
 pub struct TlsKeystoreReloader {
-    reloading: ShardLocalAsyncMutex,
-    pending: RefCell<HashMap<String, PendingTlsKeystoreReload>>,
+    reloading: TaskLock,
+    pending: RefCell<HashMap<String, PendingReload>>,
 }
 
 impl OptionalService for TlsKeystoreReloader {}
 
-struct PendingTlsKeystoreReload {
+struct PendingReload {
     settings: TlsSettings,
     files: KeyAndTrustStoreDigests,
     load_at: Instant,
@@ -54,9 +54,7 @@ impl ShardRequest for ReloadTlsKeystoresShardRequest {
         ring::spawn(async move {
             let reloader = shard.metadata_service::<TlsKeystoreReloader>();
             for listener in &self.0 {
-                reloader
-                    .reload(&shard, listener, TlsKeystoreReloadTiming::Now)
-                    .await;
+                reloader.reload(&shard, listener, When::Now).await;
             }
             done.put(());
         });
@@ -64,7 +62,7 @@ impl ShardRequest for ReloadTlsKeystoresShardRequest {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum TlsKeystoreReloadTiming {
+enum When {
     Now,
     WhenUnchanged,
 }
@@ -76,7 +74,7 @@ pub async fn reload_forever(shard: Rc<Shard>) {
         ring::timer::sleep(CHECK_INTERVAL).await;
         let live = shard.live();
         for listener in live.listeners.iter().filter(|it| it.protocol.has_tls()) {
-            let when = TlsKeystoreReloadTiming::WhenUnchanged;
+            let when = When::WhenUnchanged;
             reloader.reload(&shard, &listener.name, when).await;
         }
     }
@@ -103,12 +101,7 @@ fn has_changed(open: &ListenerSecurity, settings: &ListenerSecuritySettings) -> 
 }
 
 impl TlsKeystoreReloader {
-    async fn reload(
-        &self,
-        shard: &Shard,
-        listener: &str,
-        when: TlsKeystoreReloadTiming,
-    ) -> Option<()> {
+    async fn reload(&self, shard: &Shard, listener: &str, when: When) -> Option<()> {
         let _lock = self.reloading.lock().await;
         let pending = self.pending.borrow_mut().remove(listener);
         let open = shard.node.listener_security.of(listener)?;
@@ -122,13 +115,13 @@ impl TlsKeystoreReloader {
         let now = ring::timer::now();
         let pending = pending.filter(|it| it.settings == tls && it.files == files);
         let mut load_at = pending.as_ref().map_or(now, |it| it.load_at);
-        if when == TlsKeystoreReloadTiming::Now || (pending.is_some() && load_at <= now) {
+        if when == When::Now || (pending.is_some() && load_at <= now) {
             if replace_stores(shard, open, settings, when).await {
                 return Some(());
             }
             load_at = now + RETRY_INTERVAL;
         }
-        let pending = PendingTlsKeystoreReload {
+        let pending = PendingReload {
             settings: tls,
             files,
             load_at,
@@ -143,12 +136,12 @@ async fn replace_stores(
     shard: &Shard,
     open: Arc<ListenerSecurity>,
     settings: ListenerSecuritySettings,
-    when: TlsKeystoreReloadTiming,
+    when: When,
 ) -> bool {
     let (old, is_voter) = (open.clone(), shard.node.is_kraft_controller());
     let load = move || match when {
-        TlsKeystoreReloadTiming::Now => old.with_stores(&settings),
-        TlsKeystoreReloadTiming::WhenUnchanged => {
+        When::Now => old.with_stores(&settings),
+        When::WhenUnchanged => {
             let next = old.with_changed_files(&settings)?;
             if is_voter {
                 old.check_among_voters(&next)?;

@@ -10,10 +10,10 @@ use security::tls::{
     TlsClientContext, TlsFailure, TlsPeerRole, TlsServerContext, complete_record_bytes,
 };
 
-use super::handshake_queue::TlsHandshakeCpuQueue;
-use super::handshake_state::TlsHandshakeState;
+use super::handshake_queue::HandshakeQueue;
+use super::handshake_state::HandshakeState;
 use super::tls_stream::TlsConnectionState;
-use super::{PlaintextOrTlsSocket, TransportError};
+use super::{Transport, TransportError};
 
 /// The most that a client may send in a handshake. Java limits each message to 32 KiB.
 pub const CLIENT_HANDSHAKE_BYTES_MAX: usize = 64 * 1024;
@@ -25,20 +25,20 @@ const ALERT_READ_WITHIN: Duration = Duration::from_secs(1);
 
 /// A handshake between two of its steps.
 struct TlsHandshake {
-    state: TlsHandshakeState,
+    state: HandshakeState,
     input: PooledBuffer,
 }
 
-impl PlaintextOrTlsSocket {
+impl Transport {
     /// Completes the handshake with a client. Returns its verified certificates, if it has shown any.
     /// `on_received` is called with the size of each receive.
     pub async fn accept_tls(
         &self,
         tls: &TlsServerContext,
-        queue: &TlsHandshakeCpuQueue,
+        queue: &HandshakeQueue,
         on_received: impl Fn(usize),
     ) -> Result<Option<Vec<CertificateDer<'static>>>, TransportError> {
-        let state = TlsHandshakeState::of_server(tls.config());
+        let state = HandshakeState::of_server(tls.config());
         let state =
             state.map_err(|failure| TransportError::of_tls(failure, TlsPeerRole::Client))?;
         let done = self.shake_hands(state, queue, on_received).await?;
@@ -57,19 +57,19 @@ impl PlaintextOrTlsSocket {
         let name = tls.server_name(host);
         let name = name.map_err(|error| TransportError::Tls(error.to_string()))?;
         let config = tls.config();
-        let state = ring::compute(move || TlsHandshakeState::of_client(config, name)).await;
+        let state = ring::compute(move || HandshakeState::of_client(config, name)).await;
         let state =
             state.map_err(|failure| TransportError::of_tls(failure, TlsPeerRole::Server))?;
         let done = self
-            .shake_hands(state, &TlsHandshakeCpuQueue::default(), |_| ())
+            .shake_hands(state, &HandshakeQueue::default(), |_| ())
             .await?;
         self.begin_tls(done)
     }
 
     async fn shake_hands(
         &self,
-        state: TlsHandshakeState,
-        queue: &TlsHandshakeCpuQueue,
+        state: HandshakeState,
+        queue: &HandshakeQueue,
         on_received: impl Fn(usize),
     ) -> Result<TlsHandshake, TransportError> {
         let bytes_max = match state.peer() {

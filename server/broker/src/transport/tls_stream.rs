@@ -58,7 +58,7 @@ impl TlsConnectionState {
         }
     }
 
-    /// See [`super::PlaintextOrTlsSocket::receive`].
+    /// See [`super::Transport::receive`].
     pub async fn receive(
         &self,
         socket: &TcpStream,
@@ -101,13 +101,13 @@ impl TlsConnectionState {
         Ok(received)
     }
 
-    /// See [`super::PlaintextOrTlsSocket::send_pieces`].
+    /// See [`super::Transport::send_pieces`].
     pub async fn send_pieces(
         &self,
         socket: &TcpStream,
         pieces: Vec<Piece>,
     ) -> Result<(), TransportError> {
-        let mut unsent = UnsentTlsPlaintextChunks::new(pieces);
+        let mut unsent = Unsent::new(pieces);
         let mut batches = 0;
         while unsent.bytes > 0 {
             let plaintext = unsent.take(batch_bytes()).await?;
@@ -206,21 +206,21 @@ fn batch_bytes() -> usize {
 }
 
 /// The pieces that remain to be sent.
-struct UnsentTlsPlaintextChunks {
+struct Unsent {
     /// The next one is last.
     reversed: Vec<Piece>,
     bytes: usize,
 }
 
-impl UnsentTlsPlaintextChunks {
-    fn new(mut pieces: Vec<Piece>) -> UnsentTlsPlaintextChunks {
+impl Unsent {
+    fn new(mut pieces: Vec<Piece>) -> Unsent {
         let bytes_of = |piece: &Piece| match piece {
             Piece::Bytes(bytes) => bytes.len(),
             Piece::File { len, .. } => *len as usize,
         };
         pieces.retain(|piece| bytes_of(piece) > 0);
         pieces.reverse();
-        UnsentTlsPlaintextChunks {
+        Unsent {
             bytes: pieces.iter().map(bytes_of).sum(),
             reversed: pieces,
         }

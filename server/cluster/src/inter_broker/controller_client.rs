@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::outbound::connection::{
-    BrokerConnectionError, BrokerConnectionWithApiVersions, CONNECT_TIMEOUT, ResponseFrame,
+    CONNECT_TIMEOUT, OutboundError, ResponseFrame, VersionedConnection,
 };
 use broker::outbound::endpoint::endpoint_of;
 use broker::shard::Shard;
@@ -41,7 +41,7 @@ pub enum ControllerRequestError {
     #[error("the controller was replaced")]
     Replaced,
     #[error(transparent)]
-    Connection(#[from] BrokerConnectionError),
+    Connection(#[from] OutboundError),
     #[error("the controller does not support {0:?}")]
     Unsupported(ApiKey),
     #[error("the controller refused the request: {}", .0.name())]
@@ -52,7 +52,7 @@ pub enum ControllerRequestError {
 pub enum ControllerClient {
     ZooKeeper {
         id: BrokerId,
-        peer: BrokerConnectionWithApiVersions,
+        peer: VersionedConnection,
     },
     Kraft {
         status: Arc<KraftBrokerStatus>,
@@ -68,7 +68,7 @@ impl ControllerClient {
             return Ok(ControllerClient::Kraft { status, connection });
         }
         let (id, endpoint) = find_controller(shard)?;
-        let peer = BrokerConnectionWithApiVersions::open(&shard.node, &endpoint).await?;
+        let peer = VersionedConnection::open(&shard.node, &endpoint).await?;
         Ok(ControllerClient::ZooKeeper { id, peer })
     }
 

@@ -14,12 +14,10 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use broker::outbound::backoff::RetryBackoff;
-use broker::outbound::connection::{
-    BrokerConnectionError, CONNECT_TIMEOUT, ResponseFrame, error_of,
-};
+use broker::outbound::connection::{CONNECT_TIMEOUT, OutboundError, ResponseFrame, error_of};
 use broker::shard::Shard;
 use broker::shard::services::PerShardService;
-use broker::shard::task_lock::ShardLocalAsyncMutex;
+use broker::shard::task_lock::TaskLock;
 use logging::rate_limit::LineLimit;
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::ApiKey;
@@ -78,8 +76,8 @@ impl ForwardingError {
 
     /// The error that ends the attempts. Returns its argument if another attempt may succeed.
     fn of_attempt(error: ControllerRequestError) -> Result<Self, ControllerRequestError> {
-        use BrokerConnectionError::{InvalidRequest, InvalidResponse};
         use ControllerRequestError::{Connection, Rejected, Unsupported};
+        use OutboundError::{InvalidRequest, InvalidResponse};
         match error {
             Rejected(ErrorCode::NotController) => Err(error),
             Rejected(ErrorCode::UnsupportedVersion) => Ok(Self::UnsupportedVersion),
@@ -103,7 +101,7 @@ pub enum ForwardedRequestEffect {
 /// A shard's connection for forwarded requests, and the requests that wait for it.
 #[derive(Default)]
 pub struct KraftRequestForwarder {
-    turn: ShardLocalAsyncMutex,
+    turn: TaskLock,
     /// Taken during a request. One that is given up closes the connection, so that nothing waits behind it.
     connection: Cell<Option<KraftControllerConnection>>,
     /// Whether the controller has refused DescribeQuorum on this connection. It logs each refusal.
@@ -290,8 +288,8 @@ mod tests {
             Unknown,
             Replaced,
             Rejected(ErrorCode::NotController),
-            Connection(BrokerConnectionError::Closed),
-            Connection(BrokerConnectionError::ResponseTimeout(RETRY_TIMEOUT)),
+            Connection(OutboundError::Closed),
+            Connection(OutboundError::ResponseTimeout(RETRY_TIMEOUT)),
         ] {
             assert_eq!(code(repeated), None);
         }

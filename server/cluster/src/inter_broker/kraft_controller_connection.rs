@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use broker::outbound::connection::{
-    BrokerConnectionError, BrokerConnectionWithApiVersions, ResponseFrame,
-};
+use broker::outbound::connection::{OutboundError, ResponseFrame, VersionedConnection};
 use node::state::kraft_status::{KraftActiveController, KraftBrokerStatus};
 use protocol::api::ApiKey;
 use protocol::ids::BrokerId;
@@ -16,7 +14,7 @@ use crate::inter_broker::controller_client::ControllerRequestError;
 /// A pipelined connection to the controller that was active when it was opened.
 pub struct KraftControllerConnection {
     controller: KraftActiveController,
-    peer: BrokerConnectionWithApiVersions,
+    peer: VersionedConnection,
 }
 
 impl KraftControllerConnection {
@@ -28,8 +26,7 @@ impl KraftControllerConnection {
         let controller = status.active_controller();
         let controller = controller.ok_or(ControllerRequestError::Unknown)?;
         let endpoint = &controller.endpoint;
-        let opening =
-            BrokerConnectionWithApiVersions::open_to_controller(status, endpoint, timeout);
+        let opening = VersionedConnection::open_to_controller(status, endpoint, timeout);
         let peer = unless_replaced(status, &controller, opening).await?;
         status.set_controller_api_versions(peer.api_versions());
         Ok(Self { controller, peer })
@@ -63,7 +60,7 @@ impl KraftControllerConnection {
     }
 
     /// The APIs and features of the controller.
-    pub fn versions(&self) -> &BrokerConnectionWithApiVersions {
+    pub fn versions(&self) -> &VersionedConnection {
         &self.peer
     }
 }
@@ -71,7 +68,7 @@ impl KraftControllerConnection {
 async fn unless_replaced<T>(
     status: &KraftBrokerStatus,
     controller: &KraftActiveController,
-    step: impl Future<Output = Result<T, BrokerConnectionError>>,
+    step: impl Future<Output = Result<T, OutboundError>>,
 ) -> Result<T, ControllerRequestError> {
     let replaced = status.wait_until(|status| is_replaced(status, controller).then_some(()));
     match first_of(step, replaced).await {

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use broker::outbound::connection::{BrokerConnection, BrokerConnectionError, error_of};
+use broker::outbound::connection::{BrokerConnection, OutboundError, error_of};
 use broker::shard::Shard;
 use controller::image::{AdvertisedEndpoint, MetadataImage};
 use controller::tiered::is_tiered;
@@ -42,7 +42,7 @@ pub async fn query(
     endpoint: &AdvertisedEndpoint,
     comparisons: &[PendingReplicaComparison],
     timeout: Duration,
-) -> Result<ComparedReplicaLogs, BrokerConnectionError> {
+) -> Result<ComparedReplicaLogs, OutboundError> {
     let (node, image) = (&shard.node, shard.image());
     let mut topics = ComparisonsByTopic::new();
     for one in comparisons {

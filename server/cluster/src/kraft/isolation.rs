@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::outbound::connection::{BrokerConnection, BrokerConnectionError, connect};
+use broker::outbound::connection::{BrokerConnection, OutboundError, connect};
 use broker::outbound::endpoint::endpoint_of;
 use broker::shard::Shard;
 use controller::fail_over::EarlyFencing;
@@ -96,10 +96,7 @@ async fn ask(shard: &Shard, endpoint: &AdvertisedEndpoint) -> Peer {
     }
 }
 
-async fn is_listed_by(
-    shard: &Shard,
-    endpoint: &AdvertisedEndpoint,
-) -> Result<bool, BrokerConnectionError> {
+async fn is_listed_by(shard: &Shard, endpoint: &AdvertisedEndpoint) -> Result<bool, OutboundError> {
     let me = shard.node.broker_id.0;
     let connection = BrokerConnection::open(
         &shard.node.listener_security,

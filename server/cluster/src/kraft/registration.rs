@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use broker::outbound::backoff::RetryBackoff;
-use broker::outbound::connection::{BrokerConnectionError, error_of};
+use broker::outbound::connection::{OutboundError, error_of};
 use config::kraft::KraftControllerAddress;
 use controller::fail_over::EarlyFencing;
 use controller::features;
@@ -98,7 +98,7 @@ pub(super) enum KraftRegistrationError {
         id: BrokerId,
         address: KraftControllerAddress,
         origin: &'static str,
-        source: BrokerConnectionError,
+        source: OutboundError,
     },
     #[error(transparent)]
     Request(#[from] ControllerRequestError),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use broker::shard::Shard;
 use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::services::OptionalService;
-use broker::shard::task_lock::ShardLocalAsyncMutex;
+use broker::shard::task_lock::TaskLock;
 use broker::shard::task_queue::SerialTaskQueue;
 use controller::quotas::mutations::ThrottleableTopicAdminResult;
 use controller::topics::CommitOrValidate;
@@ -126,7 +126,7 @@ pub struct MetadataChangeQueue {
     store: Box<dyn MetadataStore>,
     queue: Rc<SerialTaskQueue>,
     /// Held while an image is published.
-    pub publishing: ShardLocalAsyncMutex,
+    pub publishing: TaskLock,
 }
 
 impl OptionalService for MetadataChangeQueue {}
@@ -141,7 +141,7 @@ impl MetadataChangeQueue {
         Rc::new(MetadataChangeQueue {
             store,
             queue: Rc::default(),
-            publishing: ShardLocalAsyncMutex::default(),
+            publishing: TaskLock::default(),
         })
     }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::time::Duration;
 
-use broker::outbound::connection::{BrokerConnectionWithApiVersions, CONNECT_TIMEOUT};
+use broker::outbound::connection::{CONNECT_TIMEOUT, VersionedConnection};
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::shard::Shard;
 use cluster::kraft::voter::KraftVoterHandle;
@@ -147,8 +147,7 @@ async fn supported_kraft_versions(
         )
     })?;
     let endpoint = node.controller_endpoint(&address.host, address.port);
-    let peer =
-        BrokerConnectionWithApiVersions::open_to_controller(node, &endpoint, CONNECT_TIMEOUT).await;
+    let peer = VersionedConnection::open_to_controller(node, &endpoint, CONNECT_TIMEOUT).await;
     let unreachable = |error| failed(ErrorCode::RequestTimedOut, format!("{address}: {error}"));
     let peer = peer.map_err(unreachable)?;
     let peer = peer.with_all_features(CONNECT_TIMEOUT).await;

@@ -10,7 +10,7 @@ use broker::request::{ApiRequest, RequestOutcome};
 use broker::request_fields::{authorized_topic, partition_key};
 use broker::shard::Shard;
 use broker::shard_requests::fetch_records::FetchIsolation;
-use broker::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
+use broker::shard_requests::offset_lookup::{ListOffsetsShardRequest, OffsetLookup};
 use broker::shard_requests::remote_reads::search::Deadline;
 use controller::image::TopicImage;
 use engine::{ListOffsetsQuery, TimestampAndOffset};
@@ -69,7 +69,7 @@ pub async fn handle(
             let is_duplicate = duplicates.contains(place);
             place += 1;
             let (key, query) = target(known?, &part, version, is_duplicate)?;
-            let lookup = ListOffsetsPartitionQuery {
+            let lookup = OffsetLookup {
                 key,
                 current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
                 query,

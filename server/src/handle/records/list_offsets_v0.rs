@@ -8,9 +8,7 @@ use broker::partition_walker::{PartitionWalker, Step};
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::request_fields::authorized_topic;
 use broker::shard::Shard;
-use broker::shard_requests::segment_offsets::{
-    ListOffsetsV0PartitionQuery, ListOffsetsV0ShardRequest,
-};
+use broker::shard_requests::segment_offsets::{ListOffsetsV0ShardRequest, SegmentsQuery};
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use protocol::messages::list_offsets::in_frame::{ListOffsetsRequest, ListOffsetsTopic};
@@ -46,7 +44,7 @@ pub async fn list_segment_offsets(
             let is_duplicate = duplicates.contains(place);
             place += 1;
             let (key, query) = target(known?, &part, 0, is_duplicate)?;
-            let lookup = ListOffsetsV0PartitionQuery {
+            let lookup = SegmentsQuery {
                 key,
                 query,
                 count_max: usize::try_from(part.max_num_offsets).unwrap_or(0),

@@ -7,9 +7,7 @@ use broker::partition_walker::{PartitionWalker, Step};
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::request_fields::{authorized_topic, partition_key};
 use broker::shard::Shard;
-use broker::shard_requests::offset_lookup::{
-    EpochEndOffsetPartitionQuery, EpochEndOffsetsShardRequest,
-};
+use broker::shard_requests::offset_lookup::{EpochEndOffsetsShardRequest, EpochLookup};
 use engine::LeaderEpochEnd;
 use protocol::error::ErrorCode;
 use protocol::ids::LeaderEpoch;
@@ -42,7 +40,7 @@ pub async fn handle(
         |topic| authorized_topic(&authorizer, AclOperation::Describe, &image, &topic.topic),
         |known, part| {
             let key = partition_key(known?, part.partition)?;
-            let lookup = EpochEndOffsetPartitionQuery {
+            let lookup = EpochLookup {
                 key,
                 current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
                 leader_epoch: LeaderEpoch(part.leader_epoch),

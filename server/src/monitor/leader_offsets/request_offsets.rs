@@ -9,9 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use broker::outbound::connection::{
-    BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT, error_of,
-};
+use broker::outbound::connection::{BrokerConnection, CONNECT_TIMEOUT, OutboundError, error_of};
 use broker::outbound::endpoint::endpoint_of;
 use broker::shard::Shard;
 use logging::rate_limit::LineLimit;
@@ -58,9 +56,9 @@ pub async fn refresh(
             list_offsets(shard, &connection, queries).await?;
             request_log_ends(shard, &connection, queries).await?;
         }
-        Ok::<_, BrokerConnectionError>(connection)
+        Ok::<_, OutboundError>(connection)
     };
-    let logged = |error: &BrokerConnectionError| {
+    let logged = |error: &OutboundError| {
         if let Some(more) = FAILURES.due(leader.0).filter(|_| !shard.is_stopping()) {
             tracing::warn!(
                 leader = leader.0,
@@ -77,7 +75,7 @@ async fn list_offsets(
     shard: &Shard,
     connection: &BrokerConnection,
     queries: &[PartitionHighWatermarkQuery],
-) -> Result<(), BrokerConnectionError> {
+) -> Result<(), OutboundError> {
     let asked = by_topic(queries, |topic| !topic.is_denied());
     if asked.is_empty() {
         return Ok(());
@@ -123,7 +121,7 @@ async fn request_log_ends(
     shard: &Shard,
     connection: &BrokerConnection,
     queries: &[PartitionHighWatermarkQuery],
-) -> Result<(), BrokerConnectionError> {
+) -> Result<(), OutboundError> {
     let asked = by_topic(queries, PeerBrokerTopicHighWatermarks::is_denied);
     if asked.is_empty() {
         return Ok(());

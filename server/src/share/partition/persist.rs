@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use broker::shard_requests::fetch_records::FetchIsolation;
-use broker::shard_requests::offset_lookup::{self, ListOffsetsPartitionQuery};
+use broker::shard_requests::offset_lookup::{self, OffsetLookup};
 use broker::shard_requests::remote_reads::search::Deadline;
 use controller::group_config::OffsetReset;
 use coordinator::share::state::{ACKNOWLEDGED, ARCHIVED, Key, Operation, Refusal, Request, State};
@@ -142,7 +142,7 @@ impl SharePartition {
             }
         };
         let end = self.partition.high_watermark();
-        let query = ListOffsetsPartitionQuery {
+        let query = OffsetLookup {
             key: self.partition.key,
             current_leader_epoch: LeaderEpoch::NONE,
             query: first,

@@ -1,6 +1,6 @@
 //! Consumers that read from a follower in their rack (KIP-392), with the requests that they send.
 
-use broker::outbound::connection::PendingInterBrokerResponse;
+use broker::outbound::connection::SentRequest;
 use protocol::batch::BatchIter;
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use protocol::wire::Records;
@@ -40,7 +40,7 @@ enum ConsumerFetchResult {
 
 /// A fetch that was sent.
 struct InFlightFetch {
-    asked: PendingInterBrokerResponse,
+    asked: SentRequest,
     _link: Link,
 }
 

@@ -1,7 +1,7 @@
 //! Tests the responses of leaders to consumers and to other brokers.
 
 use broker::shard_requests::fetch_records::FetchIsolation;
-use broker::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
+use broker::shard_requests::offset_lookup::{ListOffsetsShardRequest, OffsetLookup};
 use broker::shard_requests::remote_reads::search::Deadline;
 use engine::{ListOffsetsQuery, TimestampAndOffset};
 use protocol::ids::TimestampMs;
@@ -12,7 +12,7 @@ use super::*;
 impl TestNode {
     async fn find(&self, query: ListOffsetsQuery) -> Result<Option<TimestampAndOffset>, ErrorCode> {
         let shard_request = ListOffsetsShardRequest {
-            partitions: vec![ListOffsetsPartitionQuery {
+            partitions: vec![OffsetLookup {
                 key: KEY,
                 current_leader_epoch: LeaderEpoch::NONE,
                 query,

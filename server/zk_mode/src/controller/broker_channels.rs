@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::outbound::backoff::RetryBackoff;
-use broker::outbound::connection::{BrokerConnection, BrokerConnectionError, error_of};
+use broker::outbound::connection::{BrokerConnection, OutboundError, error_of};
 use config::ServerConfig;
 use controller::zk_control::{
     BrokerControlRequests, ControllerEvent, LiveBroker, ReplicaLogEndOffsetsRequest,
@@ -309,7 +309,7 @@ impl ControllerRequestSendTask {
         }
     }
 
-    async fn connect(&mut self) -> Result<&BrokerConnection, BrokerConnectionError> {
+    async fn connect(&mut self) -> Result<&BrokerConnection, OutboundError> {
         if let Some(open) = self.connection.take().filter(|it| !it.is_closed()) {
             return Ok(self.connection.insert(open));
         }
@@ -318,7 +318,7 @@ impl ControllerRequestSendTask {
         let mut endpoints = registration.endpoints.iter();
         let Some(endpoint) = endpoints.find(|it| it.name == *listener) else {
             let text = format!("the broker has no listener {listener}");
-            return Err(BrokerConnectionError::Connect(io::Error::other(text)));
+            return Err(OutboundError::Connect(io::Error::other(text)));
         };
         let client_id = self.config.node_id.to_string();
         let opened =

@@ -12,7 +12,7 @@ use security::sasl::{
     SaslMechanismAndCredentials,
 };
 
-use super::{BrokerConnectionError, BrokerConnectionState};
+use super::{BrokerConnectionState, OutboundError};
 
 /// A login that has a lifetime.
 pub(super) struct LoginState {
@@ -26,7 +26,7 @@ impl BrokerConnectionState {
     pub(super) async fn log_in(
         &self,
         client: &SaslMechanismAndCredentials,
-    ) -> Result<(), BrokerConnectionError> {
+    ) -> Result<(), OutboundError> {
         let begun =
             SaslClientLoginStateMachine::begin(client, &self.endpoint.host, &self.client_id);
         self.exchange(client.clone(), begun).await
@@ -42,7 +42,7 @@ impl BrokerConnectionState {
 
     /// Waits for the responses to the requests that were sent, and repeats the login. The timeouts of the
     /// requests that wait limit the time.
-    pub(super) async fn log_in_again(&self) -> Result<(), BrokerConnectionError> {
+    pub(super) async fn log_in_again(&self) -> Result<(), OutboundError> {
         while self.in_flight.borrow().len() > self.unsent.borrow().len() {
             self.responded.wait().await;
         }
@@ -62,7 +62,7 @@ impl BrokerConnectionState {
         &self,
         client: SaslMechanismAndCredentials,
         (mut login, mut request): (SaslClientLoginStateMachine, Vec<u8>),
-    ) -> Result<(), BrokerConnectionError> {
+    ) -> Result<(), OutboundError> {
         loop {
             if self.is_closed.get() {
                 return Err(self.closed());

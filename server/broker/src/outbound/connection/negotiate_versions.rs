@@ -9,7 +9,7 @@ use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::ApiKey;
 use protocol::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 
-use super::{BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT};
+use super::{BrokerConnection, CONNECT_TIMEOUT, OutboundError};
 
 /// A version that every broker since Kafka 0.10 supports.
 const API_VERSIONS_VERSION: i16 = 0;
@@ -19,17 +19,17 @@ const API_VERSIONS_VERSION_WITH_FEATURES: i16 = 3;
 const API_VERSIONS_VERSION_WITH_ALL_FEATURES: i16 = 4;
 
 /// A connection with the API versions that the other broker supports.
-pub struct BrokerConnectionWithApiVersions {
+pub struct VersionedConnection {
     pub connection: BrokerConnection,
     versions: ApiVersionsResponse<'static>,
 }
 
-impl BrokerConnectionWithApiVersions {
+impl VersionedConnection {
     /// Connects to a broker, and requests its API versions. The client id is the node's id.
     pub async fn open(
         node: &SharedNodeState,
         endpoint: &AdvertisedEndpoint,
-    ) -> Result<Self, BrokerConnectionError> {
+    ) -> Result<Self, OutboundError> {
         let (listeners, client_id) = (&node.listener_security, node.broker_id.to_string());
         let connection =
             BrokerConnection::open(listeners, endpoint, client_id, CONNECT_TIMEOUT).await?;
@@ -41,7 +41,7 @@ impl BrokerConnectionWithApiVersions {
         status: &KraftBrokerStatus,
         endpoint: &AdvertisedEndpoint,
         timeout: Duration,
-    ) -> Result<Self, BrokerConnectionError> {
+    ) -> Result<Self, OutboundError> {
         let (security, client_id) = (status.controller_security(), status.broker_id.to_string());
         let connection =
             BrokerConnection::open_with(&security, endpoint, client_id, timeout).await?;
@@ -49,7 +49,7 @@ impl BrokerConnectionWithApiVersions {
     }
 
     /// Requests the versions again with the features that can be disabled, if the other node can report them.
-    pub async fn with_all_features(self, timeout: Duration) -> Result<Self, BrokerConnectionError> {
+    pub async fn with_all_features(self, timeout: Duration) -> Result<Self, OutboundError> {
         let version = API_VERSIONS_VERSION_WITH_ALL_FEATURES;
         if self.newest_version(ApiKey::ApiVersions, version) != Some(version) {
             return Ok(self);
@@ -61,7 +61,7 @@ impl BrokerConnectionWithApiVersions {
         connection: BrokerConnection,
         version: i16,
         timeout: Duration,
-    ) -> Result<Self, BrokerConnectionError> {
+    ) -> Result<Self, OutboundError> {
         let request = ApiVersionsRequest {
             client_software_name: "chiplog".into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::outbound::connection::{BrokerConnectionError, ResponseFrame, error_of};
+use broker::outbound::connection::{OutboundError, ResponseFrame, error_of};
 use broker::request::ApiRequest;
 use broker::shard::Shard;
 use broker::shard::services::PerShardService;
@@ -189,7 +189,7 @@ async fn send_in_envelope(
     status: &KraftBrokerStatus,
     envelope: Result<EnvelopedClientRequest, EncodeError>,
 ) -> Result<CreateTopicsResponse<'static>, ForwardingError> {
-    let failed = |error: BrokerConnectionError| ForwardingError::Failed(error.into());
+    let failed = |error: OutboundError| ForwardingError::Failed(error.into());
     let envelope = envelope.map_err(|error| failed(error.into()))?;
     let body = envelope.send(shard, status, ForwardedRequestEffect::Changes);
     let body = body.await?;

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use broker::outbound::connection::{BrokerConnectionError, ResponseFrame, error_of};
+use broker::outbound::connection::{OutboundError, ResponseFrame, error_of};
 use broker::shard::Shard;
 use bytes::Bytes;
 use node::state::kraft_status::KraftBrokerStatus;
@@ -59,7 +59,7 @@ impl EnvelopedClientRequest {
         let mut decoder = WireDecoder::new(&response);
         let header_version = self.api.spec().response_header_version(self.version);
         ResponseHeader::decode(&mut decoder, header_version)
-            .map_err(BrokerConnectionError::InvalidResponse)?;
+            .map_err(OutboundError::InvalidResponse)?;
         Ok(Bytes::copy_from_slice(decoder.rest()))
     }
 }

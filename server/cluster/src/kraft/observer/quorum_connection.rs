@@ -6,9 +6,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use broker::outbound::connection::{
-    BrokerConnectionError, BrokerConnectionWithApiVersions, ResponseFrame,
-};
+use broker::outbound::connection::{OutboundError, ResponseFrame, VersionedConnection};
 use broker::outbound::probe::outcome_of;
 use controller::fail_over::Probe;
 use node::state::kraft_status::KraftBrokerStatus;
@@ -20,10 +18,10 @@ use raft::RaftEndpoint;
 #[derive(Debug, thiserror::Error)]
 pub enum KraftQuorumRequestError {
     #[error(transparent)]
-    Connection(#[from] BrokerConnectionError),
+    Connection(#[from] OutboundError),
     /// The process at the address seems to have ended.
     #[error(transparent)]
-    Refused(BrokerConnectionError),
+    Refused(OutboundError),
     #[error(
         "it does not serve the metadata log in a version that this broker knows: check that the address is \
          that of a controller's listener"
@@ -35,7 +33,7 @@ pub enum KraftQuorumRequestError {
 
 #[derive(Default)]
 pub struct KraftQuorumConnection {
-    open: Option<(RaftEndpoint, BrokerConnectionWithApiVersions)>,
+    open: Option<(RaftEndpoint, VersionedConnection)>,
     /// Whether the last controller that it has reached has `chiplog.fast.failover`.
     pub has_fast_fail_over: bool,
 }
@@ -53,7 +51,7 @@ impl KraftQuorumConnection {
             Some((_, peer)) => peer,
             None => {
                 let endpoint = status.controller_endpoint(&destination.host, destination.port);
-                BrokerConnectionWithApiVersions::open_to_controller(status, &endpoint, timeout)
+                VersionedConnection::open_to_controller(status, &endpoint, timeout)
                     .await
                     .map_err(|error| match outcome_of(&error) {
                         Probe::Refused => KraftQuorumRequestError::Refused(error),
