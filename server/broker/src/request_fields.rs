@@ -39,10 +39,8 @@ pub fn partition_key(
 ) -> Result<TopicIdPartition, ErrorCode> {
     let partition = PartitionIndex(index);
     let topic = topic.filter(|topic| topic.partition(partition).is_some());
-    Ok(TopicIdPartition {
-        topic_id: topic.ok_or(ErrorCode::UnknownTopicOrPartition)?.id,
-        partition,
-    })
+    let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    Ok(TopicIdPartition::new(topic.id, partition))
 }
 
 pub fn txn_producer(id: i64, epoch: i16) -> ProducerIdAndEpoch {

@@ -6,7 +6,6 @@
 mod credentials;
 pub mod stale_login;
 
-use std::net::SocketAddr;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -25,7 +24,7 @@ use security::sasl::{
 use self::stale_login::StaleLogin;
 use crate::connection::ClientConnection;
 use crate::handlers;
-use crate::request::{CloseReason, EncodedResponse};
+use crate::request::EncodedResponse;
 use crate::shard::Shard;
 
 /// The SASL state of a connection. It moves with the connection to another shard.
@@ -95,8 +94,7 @@ impl SaslAuthenticator {
                 return Verdict::Handled;
             }
             SaslServerFrameAction::Reject(response, failure) => {
-                self.count_failure(connection.listener);
-                self.log_failure(peer, &failure);
+                self.report_failure(connection, &failure);
                 respond(response);
                 return Verdict::Handled;
             }
@@ -116,8 +114,7 @@ impl SaslAuthenticator {
                 return Verdict::Authenticated(principal);
             }
             SaslServerFrameAction::Fail(response, failure) => {
-                self.count_failure(connection.listener);
-                self.log_failure(peer, &failure);
+                self.report_failure(connection, &failure);
                 // The delay slows down guessing, and clients that reconnect at once.
                 ring::timer::sleep(self.session.server().settings().failure_delay).await;
                 response.into_iter().for_each(respond);
@@ -128,7 +125,7 @@ impl SaslAuthenticator {
                 Quoted(principal.as_str())
             ),
         };
-        responses.reserve().fill(Err(CloseReason(reason)));
+        responses.reserve().close(reason);
         std::future::pending().await
     }
 
@@ -143,14 +140,16 @@ impl SaslAuthenticator {
         (!self.is_complete()).then_some(settings.frame_bytes_max)
     }
 
-    fn count_failure(&mut self, listener: usize) {
-        if !std::mem::replace(&mut self.has_failed, true) {
-            ListenerCounters::of(listener).on_login_failed();
-        }
-    }
-
-    fn log_failure(&self, peer: SocketAddr, failure: &SaslServerRejectionReason) {
+    fn report_failure(
+        &mut self,
+        connection: &ClientConnection,
+        failure: &SaslServerRejectionReason,
+    ) {
         static LINES: LineLimit = LineLimit::new(50, 1);
+        if !std::mem::replace(&mut self.has_failed, true) {
+            ListenerCounters::of(connection.listener).on_login_failed();
+        }
+        let peer = connection.peer;
         let Some(more) = LINES.due((peer.ip(), &failure.user, &failure.cause)) else {
             return;
         };

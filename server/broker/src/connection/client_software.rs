@@ -3,10 +3,9 @@
 
 use protocol::api::ApiKey;
 use protocol::messages::api_versions::ApiVersionsRequest;
-use protocol::messages::header::RequestHeader;
-use protocol::wire::WireDecoder;
 
 use crate::connection::ClientConnection;
+use crate::request::peek_body;
 
 /// No client needs more to name itself. Larger requests are left to their handler, which limits their cost.
 const FRAME_BYTES_MAX: usize = 4096;
@@ -17,7 +16,7 @@ impl ClientConnection {
     pub(super) fn note_client_software(&self, frame: &[u8]) {
         if frame.starts_with(&ApiKey::ApiVersions.code().to_be_bytes())
             && frame.len() <= FRAME_BYTES_MAX
-            && let Some(request) = api_versions_request(frame)
+            && let Some(request) = peek_body(ApiKey::ApiVersions, frame, ApiVersionsRequest::decode)
             && names_valid_software(&request)
             && let Some(counted) = self.counted.borrow_mut().as_mut()
         {
@@ -27,18 +26,6 @@ impl ClientConnection {
             );
         }
     }
-}
-
-fn api_versions_request(frame: &[u8]) -> Option<ApiVersionsRequest<'_>> {
-    let &[_, _, version_high, version_low] = frame.first_chunk()?;
-    let version = i16::from_be_bytes([version_high, version_low]);
-    let spec = ApiKey::ApiVersions.spec();
-    if !spec.has_version(version) {
-        return None;
-    }
-    let mut decoder = WireDecoder::new(frame);
-    RequestHeader::decode(&mut decoder, spec.request_header_version(version)).ok()?;
-    ApiVersionsRequest::decode(&mut decoder, version).ok()
 }
 
 /// Whether the request has a valid name and version of the client's software.

@@ -5,7 +5,7 @@
 //! the first batch.
 
 use bytes::Bytes;
-use protocol::batch::{BatchError, BatchHeader, BatchView};
+use protocol::batch::{BatchError, BatchView};
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use protocol::legacy_record_set::{
@@ -108,7 +108,7 @@ fn convert_chunk(bytes: &Bytes, target: Target) -> Chunk {
     converted
 }
 
-struct Converted {
+struct Batch {
     set: Vec<u8>,
     /// Its size in the log.
     bytes_read: usize,
@@ -117,20 +117,15 @@ struct Converted {
 }
 
 /// Converts the first batch. Returns `None` if it is incomplete.
-fn convert_one(bytes: &[u8], target: Target) -> Result<Option<Converted>, ErrorCode> {
-    match BatchHeader::parse(bytes) {
-        Err(BatchError::Truncated { .. }) => return Ok(None),
-        Err(BatchError::OtherMagic(0 | 1)) => return convert_old(bytes, target.magic),
-        Err(_) => return Err(ErrorCode::CorruptMessage),
-        Ok(_) => {}
-    }
+fn convert_one(bytes: &[u8], target: Target) -> Result<Option<Batch>, ErrorCode> {
     let batch = match BatchView::first_of(bytes) {
         Ok(batch) => batch,
+        Err(BatchError::OtherMagic(0 | 1)) => return convert_old(bytes, target.magic),
         Err(BatchError::Truncated { .. }) => return Ok(None),
         Err(_) => return Err(ErrorCode::CorruptMessage),
     };
     match down_convert(&batch, target.magic, target.from, DECOMPRESSED_BYTES_MAX) {
-        Ok(set) => Ok(Some(Converted {
+        Ok(set) => Ok(Some(Batch {
             // Transaction markers are left out.
             records: match set.is_empty() {
                 true => 0,
@@ -145,14 +140,14 @@ fn convert_one(bytes: &[u8], target: Target) -> Result<Option<Converted>, ErrorC
 }
 
 /// Converts a message of an old format, which an adopted log may contain.
-fn convert_old(bytes: &[u8], magic: LegacyMagic) -> Result<Option<Converted>, ErrorCode> {
+fn convert_old(bytes: &[u8], magic: LegacyMagic) -> Result<Option<Batch>, ErrorCode> {
     let mut entries = LegacyRecordSetEntryIter::new(bytes);
     let Some(Ok(entry)) = entries.next() else {
         return Ok(None);
     };
     let message = &bytes[..entries.position()];
     if entry.magic == 0 || magic == LegacyMagic::V1 {
-        return Ok(Some(Converted {
+        return Ok(Some(Batch {
             set: message.to_vec(),
             bytes_read: message.len(),
             records: 0,
@@ -167,7 +162,7 @@ fn convert_old(bytes: &[u8], magic: LegacyMagic) -> Result<Option<Converted>, Er
         builder.append(record.offset, timestamp, record.key, record.value);
     })
     .map_err(|_| ErrorCode::CorruptMessage)?;
-    Ok(Some(Converted {
+    Ok(Some(Batch {
         set: builder.finish(),
         bytes_read: message.len(),
         records,

@@ -49,10 +49,8 @@ impl Partition {
         response: LeaderFetchResult,
     ) -> AfterFetch {
         static DENIALS: LineLimit = LineLimit::few();
-        if matches!(
-            response,
-            LeaderFetchResult::Rejected(ErrorCode::TopicAuthorizationFailed)
-        ) && let Some(more) = DENIALS.due(&*self.topic)
+        if let LeaderFetchResult::Rejected(ErrorCode::TopicAuthorizationFailed) = response
+            && let Some(more) = DENIALS.due(&*self.topic)
         {
             tracing::warn!(
                 partition = %self.name(),

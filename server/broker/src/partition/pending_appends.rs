@@ -179,10 +179,8 @@ impl PendingAppends {
     /// When the oldest append with acks=1 was written that waits for them.
     pub(super) fn in_doubt_since(&self) -> Option<Instant> {
         let mut all = self.uncommitted.iter();
-        Some(
-            all.find(|it| it.wait.acks == Acks::LeaderInDoubt)?
-                .written_at,
-        )
+        let oldest = all.find(|it| it.wait.acks == Acks::LeaderInDoubt)?;
+        Some(oldest.written_at)
     }
 
     fn complete_if(

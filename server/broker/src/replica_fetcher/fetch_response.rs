@@ -36,10 +36,7 @@ impl ReplicaFetcher {
             };
             let topic_id = named.unwrap_or(topic.topic_id);
             for data in topic.partitions {
-                let key = TopicIdPartition {
-                    topic_id,
-                    partition: PartitionIndex(data.partition_index),
-                };
+                let key = TopicIdPartition::new(topic_id, PartitionIndex(data.partition_index));
                 let replica = self.replicas.borrow().get(&key).cloned();
                 if let Some(replica) = replica {
                     replica.partition.prefetch(Log::prefetch_for_append);

@@ -18,6 +18,7 @@ use super::fetch_state::FollowedPartition;
 use crate::outbound::connection::{
     BrokerConnection, OutboundError, ResponseFrame, SentRequest, error_of,
 };
+use crate::partition::Partition;
 use crate::shard::Shard;
 
 /// The requested offset, as its timestamp in ListOffsets.
@@ -30,7 +31,14 @@ pub(super) enum OffsetQuery {
 }
 
 /// An offset for each topic name and partition index.
-pub(super) type OffsetsByPartition = HashMap<(String, i32), Result<Offset, ErrorCode>>;
+pub(super) struct Offsets(HashMap<(String, i32), Result<Offset, ErrorCode>>);
+
+impl Offsets {
+    pub fn of(&self, partition: &Partition) -> Result<Offset, ErrorCode> {
+        let name = (partition.topic.to_string(), partition.key.partition.0);
+        *self.0.get(&name).ok_or(ErrorCode::UnknownServerError)?
+    }
+}
 
 impl ReplicaFetcher {
     /// Finds the ranges of the partitions that are out of range, and where to continue.
@@ -39,36 +47,24 @@ impl ReplicaFetcher {
         shard: &Shard,
         connection: &BrokerConnection,
     ) -> Result<(), FetchError> {
-        let replicas = std::mem::take(&mut *self.out_of_range.borrow_mut());
+        let replicas = self.out_of_range.take();
         if replicas.is_empty() {
             return Ok(());
         }
-        let found = self.continue_in_range(shard, connection, &replicas).await;
-        if found.is_err() {
-            // The next connection repeats the request.
-            self.out_of_range.borrow_mut().extend(replicas);
-        }
-        found
-    }
-
-    async fn continue_in_range(
-        self: &Rc<Self>,
-        shard: &Shard,
-        connection: &BrokerConnection,
-        replicas: &[Rc<FollowedPartition>],
-    ) -> Result<(), FetchError> {
-        let timeout = shard.config.replication.socket_timeout;
-        let ends = send_request(shard, connection, replicas, OffsetQuery::End)?;
-        let starts = send_request(shard, connection, replicas, OffsetQuery::Start)?;
-        let ends = offsets(&ends.response(timeout).await?)?;
-        let starts = offsets(&starts.response(timeout).await?)?;
-        let missing = Err(ErrorCode::UnknownServerError);
-        for replica in replicas {
+        let queries = [OffsetQuery::End, OffsetQuery::Start];
+        let [ends, starts] = match list_offsets(shard, connection, &replicas, queries).await {
+            Ok(found) => found,
+            Err(error) => {
+                // The next connection repeats the request.
+                self.out_of_range.borrow_mut().extend(replicas);
+                return Err(error.into());
+            }
+        };
+        for replica in &replicas {
             let partition = &replica.partition;
-            let name = (partition.topic.to_string(), partition.key.partition.0);
-            let bound =
-                |offsets: &OffsetsByPartition| offsets.get(&name).copied().unwrap_or(missing);
-            let range = bound(&starts).and_then(|start| Ok(start..bound(&ends)?));
+            let range = starts
+                .of(partition)
+                .and_then(|start| Ok(start..ends.of(partition)?));
             let requested = replica.requested.get().expect("a fetch was out of range");
             let step = match range {
                 Ok(range) => partition.step_in_range(&requested, range),
@@ -82,7 +78,22 @@ impl ReplicaFetcher {
     }
 }
 
-pub(super) fn send_request(
+/// Sends both requests, and then waits for their responses.
+pub(super) async fn list_offsets(
+    shard: &Shard,
+    connection: &BrokerConnection,
+    replicas: &[Rc<FollowedPartition>],
+    [first, second]: [OffsetQuery; 2],
+) -> Result<[Offsets; 2], OutboundError> {
+    let timeout = shard.config.replication.socket_timeout;
+    let first = send_request(shard, connection, replicas, first)?;
+    let second = send_request(shard, connection, replicas, second)?;
+    let first = offsets(&first.response(timeout).await?)?;
+    let second = offsets(&second.response(timeout).await?)?;
+    Ok([first, second])
+}
+
+fn send_request(
     shard: &Shard,
     connection: &BrokerConnection,
     replicas: &[Rc<FollowedPartition>],
@@ -116,9 +127,9 @@ pub(super) fn send_request(
     connection.send_request(ApiKey::ListOffsets, version, encode)
 }
 
-pub(super) fn offsets(received: &ResponseFrame) -> Result<OffsetsByPartition, OutboundError> {
+fn offsets(received: &ResponseFrame) -> Result<Offsets, OutboundError> {
     let response = received.decode(ListOffsetsResponse::decode)?;
-    let mut offsets = OffsetsByPartition::new();
+    let mut offsets = HashMap::new();
     for topic in &response.topics {
         for partition in &topic.partitions {
             let offset = match error_of(partition.error_code) {
@@ -129,5 +140,5 @@ pub(super) fn offsets(received: &ResponseFrame) -> Result<OffsetsByPartition, Ou
             offsets.insert(name, offset);
         }
     }
-    Ok(offsets)
+    Ok(Offsets(offsets))
 }

@@ -26,7 +26,7 @@ use tiering::Segment;
 
 use super::fetch_loop::ReplicaFetcher;
 use super::fetch_state::{Activity, FollowedPartition};
-use super::leader_log_range::{OffsetQuery, OffsetsByPartition, offsets, send_request};
+use super::leader_log_range::{OffsetQuery, Offsets, list_offsets};
 use crate::outbound::connection::{BrokerConnection, OutboundError};
 use crate::shard::Shard;
 
@@ -84,14 +84,11 @@ impl ReplicaFetcher {
         connection: &BrokerConnection,
         replicas: &[Rc<FollowedPartition>],
     ) -> Result<(), OutboundError> {
-        let timeout = shard.config.replication.socket_timeout;
-        let starts = send_request(shard, connection, replicas, OffsetQuery::Start)?;
-        let local_starts = send_request(shard, connection, replicas, OffsetQuery::LocalStart)?;
-        let starts = offsets(&starts.response(timeout).await?)?;
-        let local_starts = offsets(&local_starts.response(timeout).await?)?;
+        let queries = [OffsetQuery::Start, OffsetQuery::LocalStart];
+        let starts = list_offsets(shard, connection, replicas, queries).await?;
         let mut searches = Vec::new();
         for replica in replicas {
-            match Search::new(shard, replica, [&starts, &local_starts]) {
+            match Search::new(shard, replica, &starts) {
                 Ok(search) => searches.extend(search),
                 Err(error) => report(replica, &error),
             }
@@ -137,37 +134,24 @@ impl Search {
     fn new(
         shard: &Shard,
         replica: &Rc<FollowedPartition>,
-        starts: [&OffsetsByPartition; 2],
+        [starts, local_starts]: &[Offsets; 2],
     ) -> Result<Option<Search>, SkipError> {
-        let (partition, missing) = (&replica.partition, Err(ErrorCode::UnknownServerError));
-        let name = (partition.topic.to_string(), partition.key.partition.0);
-        let [log_start, local_start] =
-            starts.map(|it| it.get(&name).unwrap_or(&missing).map_err(SkipError::Leader));
-        let (log_start, local_start) = (log_start?, local_start?);
-        let Some(own) = replica
-            .requested
-            .get()
-            .filter(|it| (log_start..local_start).contains(&it.start))
-        else {
+        let partition = &replica.partition;
+        let log_start = starts.of(partition).map_err(SkipError::Leader)?;
+        let local_start = local_starts.of(partition).map_err(SkipError::Leader)?;
+        let requested = replica.requested.get();
+        let Some(own) = requested.filter(|it| (log_start..local_start).contains(&it.start)) else {
             return Ok(None);
         };
-        let index = shard
-            .node
-            .remote
-            .as_ref()
-            .and_then(|it| it.index(&partition.key));
-        let index = index.ok_or(SkipError::NotLoaded)?;
+        let remote = shard.node.remote.as_ref().ok_or(SkipError::NotLoaded)?;
+        let index = remote.index(&partition.key).ok_or(SkipError::NotLoaded)?;
         let (mut candidates, later): (Vec<_>, Vec<_>) = index
             .finished_after(local_start - 1)
             .cloned()
             .partition(|it| it.start <= local_start);
-        if own.log_start == own.start
-            && shard
-                .borrow_live()
-                .tiering
-                .as_ref()
-                .is_some_and(|it| it.skips_all_tiered)
-        {
+        let live = shard.borrow_live();
+        let skips_all = live.tiering.as_ref().is_some_and(|it| it.skips_all_tiered);
+        if own.log_start == own.start && skips_all {
             candidates.extend_from_slice(&later[later.len().saturating_sub(NEWEST_TRIED_MAX)..]);
         } else {
             candidates.reverse();
@@ -244,13 +228,12 @@ async fn confirm(
         .response(shard.config.replication.socket_timeout)
         .await?;
     let response = received.decode(OffsetForLeaderEpochResponse::decode)?;
-    let ends = response.topics.iter().flat_map(|topic| {
-        topic
-            .partitions
-            .iter()
-            .map(|it| ((&*topic.topic, it.partition), it))
-    });
-    let ends: BTreeMap<_, _> = ends.filter(|(_, it)| it.error_code == 0).collect();
+    let mut ends = BTreeMap::new();
+    for topic in &response.topics {
+        for end in topic.partitions.iter().filter(|it| it.error_code == 0) {
+            ends.insert((&*topic.topic, end.partition), end);
+        }
+    }
     let is_confirmed = |search: &Search| {
         let (partition, segment) = (&search.replica.partition, search.best());
         let end = ends.get(&(&*partition.topic, partition.key.partition.0));

@@ -13,10 +13,8 @@ pub fn partition_of(shard: &Shard, topic: &str, key: &str) -> Result<TopicIdPart
     let topic = image.topic(topic).ok_or(ErrorCode::NotCoordinator)?;
     let count = image.hashed_partitions(&topic.name);
     let count = count.unwrap_or(topic.partitions.len()) as u32;
-    Ok(TopicIdPartition {
-        topic_id: topic.id,
-        partition: PartitionIndex((hash(key) % count) as i32),
-    })
+    let index = PartitionIndex((hash(key) % count) as i32);
+    Ok(TopicIdPartition::new(topic.id, index))
 }
 
 /// The absolute value of Java's `String.hashCode`, or 0 for the smallest integer.

@@ -76,21 +76,12 @@ impl Shard {
             opening.log.topic_partition(),
             self.owner_if_placed(&opening.key)
         );
-        let deferred = restoration::deferred(self.node.broker_id, metadata, Some(&opening.log));
+        let me = self.node.broker_id;
+        let deferred = restoration::deferred(me, metadata, Some(&opening.log));
         let metadata = deferred.as_ref().unwrap_or(metadata);
-        let partition = Partition::open(
-            opening,
-            self.node.broker_id,
-            metadata,
-            self.log_writer.clone(),
-        );
+        let partition = Partition::open(opening, me, metadata, self.log_writer.clone());
         self.add_partition(&partition);
-        self.adapt_leader_to_mode(&partition);
-        self.count_leadership(&partition, ReplicaRoleKind::None);
-        self.notify(
-            &partition,
-            ReplicaRoleKind::None.changes_to(partition.role_kind()),
-        );
+        self.on_role_taken(&partition, ReplicaRoleKind::None);
         // In ZooKeeper mode a log with records is opened without a role.
         if self.node.kraft_broker().is_some()
             && !self.node.offline.is_refused(&partition.key)
@@ -120,12 +111,9 @@ impl Shard {
         if deferred.is_some() {
             return self.defer_leadership(partition);
         }
-        if partition.leader_epoch() == epoch {
-            return;
+        if partition.leader_epoch() != epoch {
+            self.on_role_taken(partition, before);
         }
-        self.adapt_leader_to_mode(partition);
-        self.count_leadership(partition, before);
-        self.notify(partition, before.changes_to(partition.role_kind()));
     }
 
     /// Ends the leadership of a partition before there is another leader.
@@ -202,12 +190,18 @@ impl Shard {
         }
     }
 
+    fn on_role_taken(self: &Rc<Self>, partition: &Rc<Partition>, before: ReplicaRoleKind) {
+        self.adapt_leader_to_mode(partition);
+        // A new epoch under the same leader is no change of the leadership.
+        if before != ReplicaRoleKind::Leading && partition.role_kind() == ReplicaRoleKind::Leading {
+            self.node.events.leaderships_taken.add(1);
+        }
+        self.notify(partition, before.changes_to(partition.role_kind()));
+    }
+
     fn adapt_leader_to_mode(&self, partition: &Partition) {
-        if self
-            .node
-            .zk_broker()
-            .is_some_and(|it| it.migration().is_some())
-        {
+        let zk_broker = self.node.zk_broker();
+        if zk_broker.is_some_and(|it| it.migration().is_some()) {
             partition.on_replica_progress(|leader| leader.stop_comparing_broker_epochs());
         }
         // The metadata of a former cluster may name other replicas, which a standalone node never has.
@@ -215,13 +209,6 @@ impl Shard {
             partition.on_replica_progress(|leader| {
                 leader.lead_alone();
             });
-        }
-    }
-
-    /// A new epoch under the same leader is no change of the leadership.
-    fn count_leadership(&self, partition: &Partition, before: ReplicaRoleKind) {
-        if before != ReplicaRoleKind::Leading && partition.role_kind() == ReplicaRoleKind::Leading {
-            self.node.events.leaderships_taken.add(1);
         }
     }
 

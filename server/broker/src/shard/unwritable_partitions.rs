@@ -64,8 +64,7 @@ pub fn follow_next_leaders(shard: &Rc<Shard>) {
             continue;
         }
         let image = shard.image();
-        let published = image.topic_by_id(key.topic_id);
-        let published = published.and_then(|topic| topic.partition(key.partition));
+        let published = key.state_in(&image);
         if published.is_none_or(|it| it.leader_epoch > partition.leader_epoch()) {
             shard.node.offline.remove(&key);
         }

@@ -12,9 +12,8 @@ use node::TopicIdPartition;
 use protocol::api::ApiKey;
 use protocol::ids::PartitionIndex;
 use protocol::messages::fetch::in_frame::FetchRequest;
-use protocol::messages::header::RequestHeader;
-use protocol::wire::WireDecoder;
 
+use crate::request::peek_body;
 use crate::shard::ShardId;
 
 /// The epoch of a fetch that names all partitions of its session.
@@ -66,22 +65,14 @@ pub fn shard_affinity_of(
 }
 
 pub fn fetch_in(frame: &Bytes) -> Option<FetchRequest<'_>> {
-    let [key_high, key_low, version_high, version_low] = *frame.first_chunk()?;
-    let key = i16::from_be_bytes([key_high, key_low]);
-    let version = i16::from_be_bytes([version_high, version_low]);
-    if key != ApiKey::Fetch.code() || !ApiKey::Fetch.spec().has_version(version) {
-        return None;
-    }
-    let mut decoder = WireDecoder::new(frame);
-    let header_version = ApiKey::Fetch.spec().request_header_version(version);
-    RequestHeader::decode(&mut decoder, header_version).ok()?;
-    FetchRequest::decode(&mut decoder, version).ok()
+    peek_body(ApiKey::Fetch, frame, FetchRequest::decode)
 }
 
 #[cfg(test)]
 mod tests {
     use protocol::ids::Uuid;
     use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
+    use protocol::messages::header::RequestHeader;
     use protocol::wire::WireEncoder;
 
     use super::*;

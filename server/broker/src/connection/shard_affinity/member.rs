@@ -1,10 +1,10 @@
 //! Finds the shard that coordinates the group of a heartbeat. Clients have a connection of their own for it.
 
 use protocol::api::ApiKey;
-use protocol::messages::header::RequestHeader;
 use protocol::topic_name::CONSUMER_OFFSETS;
-use protocol::wire::{Layout, WireDecoder};
+use protocol::wire::Layout;
 
+use crate::request::skip_header;
 use crate::shard::coordinator_partition::partition_of;
 use crate::shard::{Shard, ShardId};
 
@@ -22,10 +22,7 @@ pub fn coordinator_of(api: ApiKey, frame: &[u8], shard: &Shard) -> Option<ShardI
     if frame.len() > FRAME_BYTES_MAX {
         return None;
     }
-    let version = i16::from_be_bytes(*frame.get(2..)?.first_chunk()?);
-    let mut decoder = WireDecoder::new(frame);
-    let spec = api.spec();
-    RequestHeader::decode(&mut decoder, spec.request_header_version(version)).ok()?;
+    let (mut decoder, _) = skip_header(api, frame)?;
     decoder.set_layout(Layout::Flexible);
     let group = decoder.string();
     decoder.status().ok()?;

@@ -3,10 +3,9 @@
 
 use bytes::Bytes;
 use protocol::api::ApiKey;
-use protocol::messages::header::RequestHeader;
 use protocol::messages::produce::in_frame::ProduceRequest;
-use protocol::wire::WireDecoder;
 
+use crate::request::peek_body;
 use crate::shard::{Shard, ShardId};
 
 /// Larger requests cost more to receive than to pass on, so they stay spread over the shards.
@@ -51,15 +50,10 @@ impl OwnerStreak {
 
 /// The shard that owns all partitions of a small produce request, if there is one.
 pub fn only_owner(frame: &Bytes, shard: &Shard) -> Option<ShardId> {
-    let [_, _, version_high, version_low] = *frame.first_chunk()?;
-    let version = i16::from_be_bytes([version_high, version_low]);
-    let spec = ApiKey::Produce.spec();
-    if frame.len() > FRAME_BYTES_MAX || !spec.has_version(version) {
+    if frame.len() > FRAME_BYTES_MAX {
         return None;
     }
-    let mut decoder = WireDecoder::new(frame);
-    RequestHeader::decode(&mut decoder, spec.request_header_version(version)).ok()?;
-    let request = ProduceRequest::decode(&mut decoder, version).ok()?;
+    let request = peek_body(ApiKey::Produce, frame, ProduceRequest::decode)?;
     let mut only = None;
     for topic in request.topic_data.iter() {
         let route = match topic.topic_id.is_zero() {

@@ -2,10 +2,9 @@
 
 use node::TopicIdPartition;
 use protocol::api::ApiKey;
-use protocol::messages::header::RequestHeader;
 use protocol::messages::share_fetch::ShareFetchRequest;
-use protocol::wire::WireDecoder;
 
+use crate::request::skip_header;
 use crate::shard::{Shard, ShardId};
 
 /// A larger request has too many partitions for one shard, or costs more than passing it on.
@@ -16,13 +15,7 @@ pub fn only_owner(frame: &[u8], shard: &Shard) -> Option<ShardId> {
     if frame.len() > FRAME_BYTES_MAX {
         return None;
     }
-    let version = i16::from_be_bytes(*frame.get(2..)?.first_chunk()?);
-    let mut decoder = WireDecoder::new(frame);
-    RequestHeader::decode(
-        &mut decoder,
-        ApiKey::ShareFetch.spec().request_header_version(version),
-    )
-    .ok()?;
+    let (mut decoder, version) = skip_header(ApiKey::ShareFetch, frame)?;
     let request = ShareFetchRequest::decode(&mut decoder, version).ok()?;
     let mut owners = request.topics.iter().flat_map(|topic| {
         let keys = topic

@@ -34,11 +34,10 @@ pub(super) struct RemoteLog {
 
 impl RemoteLog {
     pub(super) fn new(shard: &Shard, partition: &Rc<Partition>) -> RemoteLog {
-        let (image, key) = (shard.image(), partition.key);
-        let topic = image.topic_by_id(key.topic_id);
-        let restored_end = topic.and_then(|it| it.partition(key.partition)?.restored_end);
+        let image = shard.image();
+        let state = partition.key.state_in(&image);
         RemoteLog {
-            restored_end: restored_end.unwrap_or_default(),
+            restored_end: state.and_then(|it| it.restored_end).unwrap_or_default(),
             node: shard.node.clone(),
             partition: partition.clone(),
             errors: shard.service::<RemoteReads>().errors.clone(),

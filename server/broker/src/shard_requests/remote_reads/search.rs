@@ -41,12 +41,11 @@ impl Deadline {
 
 /// Whether a query may need the store.
 pub fn is_needed(partition: &Partition, query: ListOffsetsQuery) -> bool {
-    matches!(
+    let is_by_time = matches!(
         query,
         ListOffsetsQuery::At(_) | ListOffsetsQuery::MaxTimestamp
-    ) && partition
-        .log()
-        .is_ok_and(|it| it.log_start_offset() < it.local_start_offset())
+    );
+    is_by_time && partition.remote_offsets().is_ok_and(|it| !it.is_empty())
 }
 
 /// Serves such a query.
