@@ -33,7 +33,8 @@ pub trait ShardRequest: Send + 'static {
     fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>);
 }
 
-struct Task<F>(F);
+/// A request that runs as a task of the receiving shard.
+pub struct Task<F>(pub F);
 
 impl<A: Send + 'static, F: AsyncFnOnce(Rc<Shard>) -> A + Send + 'static> ShardRequest for Task<F> {
     type Response = A;

@@ -10,7 +10,6 @@ use protocol::ids::Offset;
 
 use crate::partition::kafka_error;
 use crate::shard::Shard;
-use crate::shard::messaging::{Responder, ShardRequest};
 
 /// One partition of a ListOffsets request of version 0.
 pub struct SegmentsQuery {
@@ -21,25 +20,17 @@ pub struct SegmentsQuery {
     pub count_max: usize,
 }
 
-/// One request's partitions on one shard. The response has the offsets of each, newest first.
-pub struct ListOffsetsV0ShardRequest {
-    pub partitions: Vec<SegmentsQuery>,
-}
-
-impl ShardRequest for ListOffsetsV0ShardRequest {
-    type Response = Vec<Result<Vec<Offset>, ErrorCode>>;
-
-    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
-        let shard = shard.clone();
-        ring::spawn(async move {
-            let _kept = shard.keep(self.partitions.iter().map(|it| it.key));
-            let mut results = Vec::with_capacity(self.partitions.len());
-            for requested in self.partitions {
-                results.push(find(&shard, requested).await);
-            }
-            done.put(results);
-        });
+/// Looks up one request's partitions on this shard. Returns the offsets of each, newest first.
+pub async fn find_all(
+    shard: Rc<Shard>,
+    partitions: Vec<SegmentsQuery>,
+) -> Vec<Result<Vec<Offset>, ErrorCode>> {
+    let _kept = shard.keep(partitions.iter().map(|it| it.key));
+    let mut results = Vec::with_capacity(partitions.len());
+    for requested in partitions {
+        results.push(find(&shard, requested).await);
     }
+    results
 }
 
 async fn find(shard: &Shard, requested: SegmentsQuery) -> Result<Vec<Offset>, ErrorCode> {

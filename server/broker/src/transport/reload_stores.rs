@@ -18,7 +18,6 @@ use node::state::listener_security::ListenerSecurity;
 use security::tls::{KeyAndTrustStoreDigests, TlsSettings};
 
 use crate::shard::Shard;
-use crate::shard::messaging::{Responder, ShardRequest};
 use crate::shard::services::OptionalService;
 use crate::shard::task_lock::TaskLock;
 
@@ -43,28 +42,18 @@ struct PendingReload {
     load_at: Instant,
 }
 
-/// Reloads the stores of these listeners now, if they have changed.
-pub struct ReloadTlsKeystoresShardRequest(pub Vec<String>);
-
-impl ShardRequest for ReloadTlsKeystoresShardRequest {
-    type Response = ();
-
-    fn serve(self, shard: &Rc<Shard>, done: Responder<()>) {
-        let shard = shard.clone();
-        ring::spawn(async move {
-            let reloader = shard.metadata_service::<TlsKeystoreReloader>();
-            for listener in &self.0 {
-                reloader.reload(&shard, listener, When::Now).await;
-            }
-            done.put(());
-        });
+/// Reloads the stores of these listeners now, if they have changed. It runs on the metadata shard.
+pub async fn reload_now(shard: Rc<Shard>, listeners: Vec<String>) {
+    let reloader = shard.metadata_service::<TlsKeystoreReloader>();
+    for listener in &listeners {
+        reloader.reload(&shard, listener, When::Now).await;
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum When {
     Now,
-    WhenUnchanged,
+    Unchanged,
 }
 
 /// Follows the settings and files of all TLS listeners. It runs on the metadata shard.
@@ -74,7 +63,7 @@ pub async fn reload_forever(shard: Rc<Shard>) {
         ring::timer::sleep(CHECK_INTERVAL).await;
         let live = shard.live();
         for listener in live.listeners.iter().filter(|it| it.protocol.has_tls()) {
-            let when = When::WhenUnchanged;
+            let when = When::Unchanged;
             reloader.reload(&shard, &listener.name, when).await;
         }
     }
@@ -141,7 +130,7 @@ async fn replace_stores(
     let (old, is_voter) = (open.clone(), shard.node.is_kraft_controller());
     let load = move || match when {
         When::Now => old.with_stores(&settings),
-        When::WhenUnchanged => {
+        When::Unchanged => {
             let next = old.with_changed_files(&settings)?;
             if is_voter {
                 old.check_among_voters(&next)?;

@@ -6,8 +6,9 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use broker::shard::messaging::Task;
 use broker::shard::{METADATA_SHARD, Shard};
-use broker::transport::reload_stores::{self, ReloadTlsKeystoresShardRequest};
+use broker::transport::reload_stores;
 use config::listener_security::prefix_of;
 use config::listeners::SecurityProtocol;
 use controller::{ApiError, MetadataRecord};
@@ -51,7 +52,7 @@ pub async fn check(
 /// Returns when these listeners use the stores of the present settings.
 pub async fn reload(shard: &Rc<Shard>, listeners: Vec<String>) {
     if !listeners.is_empty() {
-        let reload = ReloadTlsKeystoresShardRequest(listeners);
+        let reload = Task(async move |there| reload_stores::reload_now(there, listeners).await);
         shard.send_request(METADATA_SHARD, reload).await;
     }
 }

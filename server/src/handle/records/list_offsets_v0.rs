@@ -8,7 +8,8 @@ use broker::partition_walker::{PartitionWalker, Step};
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::request_fields::authorized_topic;
 use broker::shard::Shard;
-use broker::shard_requests::segment_offsets::{ListOffsetsV0ShardRequest, SegmentsQuery};
+use broker::shard::messaging::Task;
+use broker::shard_requests::segment_offsets::{SegmentsQuery, find_all};
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use protocol::messages::list_offsets::in_frame::{ListOffsetsRequest, ListOffsetsTopic};
@@ -51,7 +52,7 @@ pub async fn list_segment_offsets(
             };
             Ok((key, lookup))
         },
-        |partitions| ListOffsetsV0ShardRequest { partitions },
+        |partitions| Task(async move |there| find_all(there, partitions).await),
         |step| write(step, &mut encoder),
     )
     .await;
