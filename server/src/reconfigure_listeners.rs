@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::connection::registry::ConnectionRegistry;
-use broker::listeners::accept::{AcceptorHandle, BoundListener};
+use broker::listeners::accept::{Acceptor, BoundListener};
 use broker::listeners::{accept, advertised};
 use broker::shard::Shard;
 use config::{ListenerEndpoint, ServerConfig};
@@ -29,7 +29,7 @@ struct OpenListener {
     /// The port that was bound.
     port: u16,
     number: usize,
-    accepting: AcceptorHandle,
+    accepting: Rc<Acceptor>,
 }
 
 /// Accepts connections on the bound listeners, and applies later changes.

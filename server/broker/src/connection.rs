@@ -209,7 +209,6 @@ impl ClientConnection {
         self.transport.shutdown();
     }
 
-    /// The client's identity.
     pub fn principal(&self) -> KafkaPrincipal {
         self.principal.borrow().clone()
     }
@@ -248,7 +247,10 @@ impl ClientConnection {
             Some(moved) => {
                 (frames, reader, affinity) = (moved.requests, moved.reader, moved.affinity);
                 self.partial.set(self.transport.has_partial_frame(&reader));
-                SaslState::logged_in(moved.authentication)
+                SaslState {
+                    authentication: moved.authentication,
+                    pending: None,
+                }
             }
             None => self.secure(shard).await?,
         };
@@ -299,7 +301,7 @@ impl ClientConnection {
         sasl: &SaslState<'_>,
     ) -> Option<()> {
         if let Some(authentication) = &sasl.authentication {
-            reader.set_login_size_max(authentication.frame_bytes_max());
+            reader.login_size_max = authentication.frame_bytes_max();
         }
         self.last_active.set(ring::timer::now());
         let received = self.transport.receive(reader, frames).await;

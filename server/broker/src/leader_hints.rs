@@ -23,15 +23,6 @@ impl LeaderHints {
         shard: &Shard,
         request: &ApiRequest,
         key: TopicIdPartition,
-    ) -> (i32, i32) {
-        self.try_add(shard, request, key).unwrap_or(NO_HINT)
-    }
-
-    fn try_add(
-        &mut self,
-        shard: &Shard,
-        request: &ApiRequest,
-        key: TopicIdPartition,
     ) -> Option<(i32, i32)> {
         // A partition rejects its waiting requests before the image with its new leader is current.
         let (node, image) = (&shard.node, shard.node.published.newest_image());

@@ -84,7 +84,15 @@ impl Peers {
         (api, versions): (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Result<ResponseFrame, PeerError> {
-        let sent = self.exchange(shard, broker, (api, versions), encode);
+        let sent = async {
+            let peer = self.connection(shard, broker, api).await?;
+            let unsupported = PeerError::Unsupported(api, *versions.start());
+            let supported = peer.versions_of(api);
+            let newest = supported.and_then(|all| versions.rev().find(|it| all.contains(it)));
+            let version = newest.ok_or(unsupported)?;
+            let pending = peer.connection.send_request(api, version, encode)?;
+            Ok(pending.response(shard.config.request_timeout).await?)
+        };
         match first_of(sent, left(shard, broker)).await {
             First::A(response) => response,
             First::B(()) => {
@@ -94,31 +102,22 @@ impl Peers {
         }
     }
 
-    async fn exchange(
+    async fn connection(
         &self,
         shard: &Shard,
         broker: BrokerId,
-        (api, versions): (ApiKey, RangeInclusive<i16>),
-        encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<ResponseFrame, PeerError> {
+        api: ApiKey,
+    ) -> Result<Rc<VersionedConnection>, PeerError> {
         let known = self.connected.borrow().get(&(broker, api)).cloned();
-        let peer = match known.filter(|peer| !peer.connection.is_closed()) {
-            Some(peer) => peer,
-            None => {
-                let endpoint = endpoint_of(shard, broker).ok_or(PeerError::Unknown)?;
-                let peer = Rc::new(VersionedConnection::open(&shard.node, &endpoint).await?);
-                // Concurrent requests may each open a connection. The last one is kept.
-                let mut connected = self.connected.borrow_mut();
-                connected.insert((broker, api), peer.clone());
-                peer
-            }
-        };
-        let unsupported = PeerError::Unsupported(api, *versions.start());
-        let supported = peer.versions_of(api);
-        let newest = supported.and_then(|it| versions.rev().find(|version| it.contains(version)));
-        let version = newest.ok_or(unsupported)?;
-        let pending = peer.connection.send_request(api, version, encode)?;
-        Ok(pending.response(shard.config.request_timeout).await?)
+        if let Some(peer) = known.filter(|peer| !peer.connection.is_closed()) {
+            return Ok(peer);
+        }
+        let endpoint = endpoint_of(shard, broker).ok_or(PeerError::Unknown)?;
+        let peer = Rc::new(VersionedConnection::open(&shard.node, &endpoint).await?);
+        // Concurrent requests may each open a connection. The last one is kept.
+        let mut connected = self.connected.borrow_mut();
+        connected.insert((broker, api), peer.clone());
+        Ok(peer)
     }
 }
 

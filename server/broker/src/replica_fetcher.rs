@@ -18,7 +18,6 @@ mod fetch_rate;
 mod fetch_request;
 mod fetch_response;
 mod fetch_state;
-mod follower_throttle;
 mod leader_log_range;
 mod skip_tiered;
 mod topic_id_mapping;

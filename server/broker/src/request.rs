@@ -178,7 +178,6 @@ impl ApiRequest {
         decoded.await.map_err(|error| self.undecodable(&error))
     }
 
-    /// Encodes the response.
     pub fn respond<T>(
         &self,
         body: &T,
@@ -285,7 +284,7 @@ pub(crate) fn held(bytes: Vec<u8>, mut permit: Option<MemoryPermit>) -> Bytes {
     }
     let charge = match &mut permit {
         Some(permit) => {
-            permit.resize(bytes.capacity());
+            permit.charge.resize(bytes.capacity());
             None
         }
         None => Some(MemoryCharge::new(bytes.capacity())),

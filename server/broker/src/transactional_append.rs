@@ -19,7 +19,6 @@ use protocol::batch::BatchHeader;
 use protocol::error::ErrorCode;
 
 use crate::handlers;
-use crate::partition::result_collector::ResultCollector;
 use crate::partition::{AppendErrorDetails, AppendOutcome};
 use crate::shard::Shard;
 use crate::shard::messaging::{Responder, ShardRequest, ShardResponseAddress};
@@ -100,9 +99,7 @@ pub async fn append(
     }
     let outcome_of = |number: Option<usize>| match number {
         Some(number) => outcomes[number].next(),
-        None => again
-            .next()
-            .map(|it| it.after_remote_wait(verification_time)),
+        None => Some(again.next()?.after_remote_wait(verification_time)),
     };
     let outcomes = placed_by.into_iter().map(outcome_of);
     outcomes
@@ -137,13 +134,11 @@ async fn rejections(
         .await;
     let rejection = |attempt: &Attempt| {
         let name = name(attempt)?;
-        match &verified {
-            Err(error) => Some(rejected(transaction, *error)),
-            Ok(rejections) => {
-                let (_, error) = rejections.iter().find(|(of, _)| *of == name)?;
-                Some(rejected(transaction, *error))
-            }
-        }
+        let error = match &verified {
+            Err(error) => *error,
+            Ok(rejections) => rejections.iter().find(|(of, _)| *of == name)?.1,
+        };
+        Some(rejected(transaction, error))
     };
     attempts.iter().map(rejection).collect()
 }
@@ -188,10 +183,10 @@ impl ShardRequest for TxnAppendShardRequest {
     type Response = Vec<Attempt>;
 
     fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<Attempt>>) {
-        let mut shard_request = self.partitions;
-        let mut attempts = Vec::with_capacity(shard_request.partitions.len());
+        let AppendShardRequest { params, partitions } = self.partitions;
+        let mut attempts = Vec::with_capacity(partitions.len());
         let mut verified = Vec::new();
-        for part in std::mem::take(&mut shard_request.partitions) {
+        for part in partitions {
             attempts.push(match guard_of(shard, &part, self.version) {
                 Some(guard) => Attempt::Unverified(PartitionToAppend {
                     origin: AppendOrigin::Guarded(guard),
@@ -207,9 +202,8 @@ impl ShardRequest for TxnAppendShardRequest {
         if verified.is_empty() {
             outcomes.put(Vec::new());
         } else {
-            let gather = ResultCollector::new(verified.len(), |values| outcomes.put(values));
-            shard_request.partitions = verified;
-            shard_request.append(shard, &gather);
+            let partitions = verified;
+            AppendShardRequest { params, partitions }.serve(shard, outcomes);
         }
         done.put(attempts);
     }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use broker::leader_hints::LeaderHints;
+use broker::leader_hints::{LeaderHints, NO_HINT};
 use broker::request::ApiRequest;
 use broker::shard::Shard;
 use broker::shard_requests::split_by_shard::PartitionsByShard;
@@ -139,7 +139,9 @@ impl Call<'_> {
         hints: &mut LeaderHints,
     ) -> (i32, i32) {
         match error {
-            ErrorCode::NotLeaderOrFollower => hints.add(self.shard, self.request, key),
+            ErrorCode::NotLeaderOrFollower => {
+                hints.add(self.shard, self.request, key).unwrap_or(NO_HINT)
+            }
             _ => (0, 0),
         }
     }

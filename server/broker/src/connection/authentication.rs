@@ -3,22 +3,23 @@
 //! [`SaslServerSession`] decides. This file looks credentials up, has tickets checked, sends the responses, waits after a
 //! failure and logs it. Invariant: after a failure no frame of the connection is read.
 
-mod credentials;
 pub mod stale_login;
 
 use std::time::Instant;
 
 use bytes::Bytes;
+use controller::MetadataImage;
 use logging::rate_limit::LineLimit;
 use logging::text::Quoted;
-use node::clock;
 use node::metrics::connections::ListenerCounters;
+use node::{clock, delegation_tokens};
 use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use protocol::scram_formatter::ScramKeys;
 use ring::net::Piece;
 use security::principal::KafkaPrincipal;
 use security::sasl::{
     SaslClockAndApiVersionsSource, SaslMechanism, SaslServerFrameAction, SaslServerRejectionReason,
-    SaslServerSession, SharedSaslListenerMechanisms,
+    SaslServerSession, ScramCredential, ScramCredentialQuery, SharedSaslListenerMechanisms,
 };
 
 use self::stale_login::StaleLogin;
@@ -100,7 +101,7 @@ impl SaslAuthenticator {
             }
             SaslServerFrameAction::LookUp(query) => {
                 self.stale = StaleLogin::of(shard, &query);
-                let credential = credentials::find(shard, &query).await;
+                let credential = find_credential(shard, &query).await;
                 respond(self.session.on_credential(credential));
                 return Verdict::Handled;
             }
@@ -181,4 +182,34 @@ impl SaslClockAndApiVersionsSource for ShardSaslContext<'_> {
     ) -> ApiVersionsResponse<'static> {
         handlers::of(self.0).api_versions(self.0, request, version)
     }
+}
+
+/// The SCRAM credential of a user or of a delegation token in the shard's image.
+async fn find_credential(shard: &Shard, query: &ScramCredentialQuery) -> Option<ScramCredential> {
+    let image = shard.image();
+    if !query.is_token {
+        return user_credential(&image, query);
+    }
+    let token = delegation_tokens::login(&shard.config, &image, &query.name, query.mechanism);
+    token.await.map(|token| ScramCredential {
+        principal: token.owner,
+        expires_at_ms: Some(token.expires_at_ms),
+        salt: token.salt,
+        iterations: token.iterations,
+        keys: token.keys,
+    })
+}
+
+fn user_credential(image: &MetadataImage, query: &ScramCredentialQuery) -> Option<ScramCredential> {
+    let stored = image.scram_credential(&query.name, query.mechanism)?;
+    Some(ScramCredential {
+        principal: KafkaPrincipal::user(&query.name),
+        expires_at_ms: None,
+        salt: stored.salt.to_vec(),
+        iterations: u32::try_from(stored.iterations).unwrap_or(0),
+        keys: ScramKeys {
+            stored_key: stored.stored_key.to_vec(),
+            server_key: stored.server_key.to_vec(),
+        },
+    })
 }

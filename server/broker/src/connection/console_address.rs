@@ -42,22 +42,14 @@ pub async fn handle(
 ) -> RequestOutcome {
     static LINES: LineLimit = LineLimit::few();
     let body = request.body(ApiVersionsRequest::decode)?;
-    let (ticket, is_presented) = (
-        &*body.client_software_version,
-        body.client_software_name == PRESENT,
-    );
+    let ticket = &*body.client_software_version;
+    let is_presented = body.client_software_name == PRESENT;
+    let tickets = &shard.node.console_tickets;
     let confirmed = match node_and_address(ticket) {
         Some((node, address)) if is_presented && node != shard.node.broker_id => {
             redeem_at(&shard, node, ticket).await.map(|()| address)
         }
-        Some((_, address))
-            if shard
-                .node
-                .console_tickets
-                .redeem(ticket, &request.principal) =>
-        {
-            Ok(address)
-        }
+        Some((_, address)) if tickets.redeem(ticket, &request.principal) => Ok(address),
         _ => Err(NOT_ISSUED.to_owned()),
     };
     let (mut response, peer) = (ApiVersionsResponse::default(), connection.peer);

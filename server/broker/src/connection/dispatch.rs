@@ -246,7 +246,6 @@ impl Head<'_> {
         }
     }
 
-    /// The order in which the request is served relative to others.
     pub fn order(&self) -> RequestOrdering {
         // The body of Produce begins with the transactional id, which is null for other producers.
         let null = match (self.key, self.header.request_api_version) {

@@ -32,7 +32,6 @@ const CUT_OFF_INTERVAL: Duration = Duration::from_secs(5);
 const SURPLUS_IDLE_MS: [u64; 5] = [60_000, 10_000, 1000, 100, 10];
 const LISTENER_CLOSED: &str = "its listener was closed";
 
-/// A connection with its permit.
 struct RegisteredConnection {
     connection: Rc<ClientConnection>,
     permit: ConnectionPermit,
@@ -137,18 +136,17 @@ impl ConnectionRegistry {
         self.close(reason, |_| true);
     }
 
-    /// Closes the connections of a listener.
     pub fn close_of_listener(&self, listener: usize) {
         *self.closings.borrow_mut().entry(listener).or_default() += 1;
-        self.close(LISTENER_CLOSED, |served| {
-            served.connection.listener == listener
-        });
+        self.close(LISTENER_CLOSED, |it| it.listener == listener);
     }
 
-    fn close(&self, reason: &str, is_selected: impl Fn(&RegisteredConnection) -> bool) {
+    fn close(&self, reason: &str, is_selected: impl Fn(&ClientConnection) -> bool) {
         let all = self.all.borrow();
-        let selected = all.values().filter(|served| is_selected(served));
-        selected.for_each(|served| served.connection.close(reason));
+        let connections = all.values().map(|served| &served.connection);
+        for connection in connections.filter(|it| is_selected(it)) {
+            connection.close(reason);
+        }
     }
 
     fn close_stalled(&self, shard: &Shard, now: Instant) {
@@ -201,12 +199,7 @@ impl ConnectionRegistry {
                 connection.is_idle() && connection.last_active() + Duration::from_millis(*ms) <= now
             })
         });
-        oldest_first.sort_by_key(|served| {
-            (
-                !served.connection.is_idle(),
-                served.connection.last_active(),
-            )
-        });
+        oldest_first.sort_by_key(|it| (!it.connection.is_idle(), it.connection.last_active()));
         let surplus = oldest_first
             .iter()
             .filter(|served| served.permit.release_if_exceeded());
@@ -286,7 +279,8 @@ mod tests {
                     software: ConnectionCount::accepted(listener).leave(),
                     transport: Transport::new(connect(peer).await.unwrap()),
                     reader_state: ReaderState {
-                        request: bytes::Bytes::new(),
+                        requests: vec![bytes::Bytes::new()],
+                        reader: crate::request::frame::FrameReader::new(0),
                         authentication: None,
                         affinity: Default::default(),
                     },

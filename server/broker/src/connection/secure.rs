@@ -24,14 +24,6 @@ pub(super) struct SaslState<'a> {
 }
 
 impl SaslState<'_> {
-    /// The state of a connection that comes from another shard.
-    pub fn logged_in(authentication: Option<Box<SaslAuthenticator>>) -> Self {
-        SaslState {
-            authentication,
-            pending: None,
-        }
-    }
-
     /// Whether no login is in progress.
     pub fn is_complete(&self) -> bool {
         self.authentication

@@ -83,7 +83,7 @@ pub async fn handle(
     }
     let topic_of = |topic: FetchTopic<'_>| {
         let found = find(&shard, &topic);
-        let denial = denial_of(&authorizer, found.name(), topic.partitions.len());
+        let denial = denial_of(&authorizer, &found.name, topic.partitions.len());
         (denial, found)
     };
     let data_of = |(denial, topic): &(Option<ErrorCode>, Topic), index, rest: &mut Rest| {
@@ -122,7 +122,7 @@ async fn has_too_many(
         match step {
             Step::Topic(topic) => {
                 let is_allowed = |it: &Topic| {
-                    authorizer.allows_silently(AclOperation::Read, AclResource::Topic(it.name()))
+                    authorizer.allows_silently(AclOperation::Read, AclResource::Topic(&it.name))
                 };
                 readable = Some(find(shard, &topic)).filter(is_allowed);
             }

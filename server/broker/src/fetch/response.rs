@@ -20,7 +20,7 @@ use super::byte_budget::FetchByteBudget;
 use super::params::STORAGE_ERROR_SINCE;
 use super::session::Session;
 use super::session_cache::OpenSession;
-use crate::leader_hints::{LeaderHints, node_endpoints};
+use crate::leader_hints::{LeaderHints, NO_HINT, node_endpoints};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::{LogReadResult, ReadParams};
@@ -176,12 +176,11 @@ pub(super) fn write_read(
         read.error = ErrorCode::NotLeaderOrFollower;
     }
     let mut data = partition_data(entry.wanted.key.partition, read, rest);
-    if matches!(
-        read.error,
-        ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch
-    ) && request.version() >= LEADER_HINTS_SINCE
+    if let ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch = read.error
+        && request.version() >= LEADER_HINTS_SINCE
     {
-        let (leader_id, leader_epoch) = rest.leaders.add(shard, request, entry.wanted.key);
+        let hint = rest.leaders.add(shard, request, entry.wanted.key);
+        let (leader_id, leader_epoch) = hint.unwrap_or(NO_HINT);
         data.current_leader = LeaderIdAndEpoch {
             leader_id,
             leader_epoch,

@@ -56,7 +56,7 @@ type TopicName = (Box<str>, Uuid);
 pub struct Topic {
     pub requested: TopicName,
     /// Empty if its id has never been known.
-    name: Rc<str>,
+    pub name: Rc<str>,
     pub route: Result<Rc<TopicRoute>, ErrorCode>,
     is_denied: bool,
     entries: usize,
@@ -442,10 +442,6 @@ impl Topic {
             }
             None => Err(ErrorCode::UnknownTopicOrPartition),
         };
-    }
-
-    pub fn name(&self) -> &str {
-        &self.name
     }
 
     /// A denial hides whether the partition exists.

@@ -140,9 +140,7 @@ fn bind_address(address: SocketAddr, backlog: u32, deadline: Instant) -> io::Res
 }
 
 /// A listener that accepts connections.
-pub struct AcceptorHandle(Rc<SocketAcceptor>);
-
-struct SocketAcceptor {
+pub struct Acceptor {
     listener: usize,
     socket: TcpListener,
     /// The shard that got the last connection.
@@ -153,17 +151,17 @@ struct SocketAcceptor {
     is_closed: Cell<bool>,
 }
 
-impl AcceptorHandle {
+impl Acceptor {
     /// Stops accepting and releases the address.
     pub fn end(&self) {
-        self.0.is_closed.set(true);
-        self.0.socket.shutdown();
+        self.is_closed.set(true);
+        self.socket.shutdown();
     }
 }
 
 /// Accepts connections until the listener is closed or the node stops.
-pub fn start_accepting(shard: &Rc<Shard>, listener: usize, socket: TcpListener) -> AcceptorHandle {
-    let socket = Rc::new(SocketAcceptor {
+pub fn start_accepting(shard: &Rc<Shard>, listener: usize, socket: TcpListener) -> Rc<Acceptor> {
+    let socket = Rc::new(Acceptor {
         listener,
         socket,
         turn: Cell::new(0),
@@ -174,10 +172,10 @@ pub fn start_accepting(shard: &Rc<Shard>, listener: usize, socket: TcpListener) 
     for _ in 0..ACCEPTS_IN_FLIGHT {
         ring::spawn(accept(shard.clone(), socket.clone()));
     }
-    AcceptorHandle(socket)
+    socket
 }
 
-async fn accept(shard: Rc<Shard>, from: Rc<SocketAcceptor>) {
+async fn accept(shard: Rc<Shard>, from: Rc<Acceptor>) {
     let purpose = if shard.node.is_kraft_controller() {
         Use::ControllerConnection
     } else {
@@ -207,7 +205,7 @@ async fn accept(shard: Rc<Shard>, from: Rc<SocketAcceptor>) {
 }
 
 /// Further connections wait in the backlog meanwhile.
-async fn wait_for_descriptors(shard: &Shard, from: &SocketAcceptor, purpose: Use) {
+async fn wait_for_descriptors(shard: &Shard, from: &Acceptor, purpose: Use) {
     let _turn = from.admission.lock().await;
     while !shard.is_stopping() && !from.is_closed.get() && !descriptors::allow(purpose) {
         tracing::error!(
@@ -220,11 +218,7 @@ async fn wait_for_descriptors(shard: &Shard, from: &SocketAcceptor, purpose: Use
 
 /// Waits for a permit for a connection, after earlier connections of the same listener. Returns
 /// `None` if the connection is rejected.
-async fn admit(
-    shard: &Rc<Shard>,
-    from: &SocketAcceptor,
-    peer: SocketAddr,
-) -> Option<ConnectionPermit> {
+async fn admit(shard: &Rc<Shard>, from: &Acceptor, peer: SocketAddr) -> Option<ConnectionPermit> {
     let _turn = from.admission.lock().await;
     let limits = &shard.node.connection_limits;
     let listener = shard.node.listener_names.name(from.listener);
@@ -252,7 +246,7 @@ async fn admit(
     None
 }
 
-async fn wait_for_limit(acceptor: &SocketAcceptor, time: Duration) {
+async fn wait_for_limit(acceptor: &Acceptor, time: Duration) {
     let began = ring::timer::now();
     ring::timer::sleep(time).await;
     let waited = ring::timer::now().saturating_duration_since(began);
@@ -261,7 +255,7 @@ async fn wait_for_limit(acceptor: &SocketAcceptor, time: Duration) {
 
 fn hand_over(
     shard: &Rc<Shard>,
-    from: &SocketAcceptor,
+    from: &Acceptor,
     peer: SocketAddr,
     stream: TcpStream,
     permit: ConnectionPermit,

@@ -210,12 +210,6 @@ impl BrokerConnection {
         version: i16,
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Result<SentRequest, OutboundError> {
-        let mut encoder = self.begin_request(api, version)?;
-        encode(&mut encoder, version)?;
-        self.queue_request(api, version, encoder)
-    }
-
-    fn begin_request(&self, api: ApiKey, version: i16) -> Result<WireEncoder, OutboundError> {
         let shared = &self.shared;
         shared.close_if_moved();
         if shared.is_closed.get() {
@@ -223,24 +217,15 @@ impl BrokerConnection {
         }
         let mut encoder = WireEncoder::new();
         encoder.i32(0); // The size, set at the end.
+        let correlation_id = shared.next_correlation_id.get();
         let header = RequestHeader {
             request_api_key: api.code(),
             request_api_version: version,
-            correlation_id: shared.next_correlation_id.get(),
+            correlation_id,
             client_id: Some(shared.client_id.as_str().into()),
         };
         header.encode(&mut encoder, api.spec().request_header_version(version))?;
-        Ok(encoder)
-    }
-
-    fn queue_request(
-        &self,
-        api: ApiKey,
-        version: i16,
-        mut encoder: WireEncoder,
-    ) -> Result<SentRequest, OutboundError> {
-        let shared = &self.shared;
-        let correlation_id = shared.next_correlation_id.get();
+        encode(&mut encoder, version)?;
         let size = i32::try_from(encoder.len() - SIZE_PREFIX_BYTES);
         encoder.patch_i32(0, size.map_err(|_| EncodeError::TooLong)?);
         shared.next_correlation_id.update(|id| id.wrapping_add(1));

@@ -19,7 +19,6 @@ use super::{AppendOutcome, Partition, PartitionState, kafka_error};
 /// The default `request.timeout.ms` of producers: a rejection may wait this long behind other responses.
 pub(super) const REMEMBERED_FOR: Duration = Duration::from_secs(30);
 
-/// The error and time of the last append that a partition rejected.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LastAppendRejection {
     error: ErrorCode,

@@ -22,7 +22,7 @@ use crate::partition::kafka_error;
 #[derive(Default)]
 pub(super) struct ValidationQueue {
     /// A task prepares an append or begins a leader epoch, and then handles those that wait.
-    is_preparing: bool,
+    pub(super) is_preparing: bool,
     /// See [`Partition::pause_appends`].
     is_paused: bool,
     /// Their bytes are in frames, which the shard's buffer budget limits.
@@ -45,10 +45,6 @@ struct OffloadedValidation {
 }
 
 impl ValidationQueue {
-    pub(super) fn is_busy(&self) -> bool {
-        self.is_preparing
-    }
-
     pub(super) fn is_paused(&self) -> bool {
         self.is_paused
     }
@@ -86,7 +82,6 @@ impl Partition {
         !std::mem::replace(&mut self.state.borrow_mut().arriving.is_preparing, true)
     }
 
-    /// Handles the appends that were held back.
     pub(super) fn admit_held_back(self: &Rc<Self>) {
         if let Some(large) = self.admit_waiting() {
             ring::spawn(self.clone().prepare(large));
@@ -112,9 +107,9 @@ impl Partition {
         if std::mem::take(&mut state.arriving.is_paused) {
             let paused = std::mem::take(&mut state.arriving.waiting);
             drop(state);
-            paused
-                .into_iter()
-                .for_each(|it| it.wait.reject(NotLeaderOrFollower));
+            for arrival in paused {
+                arrival.wait.reject(NotLeaderOrFollower);
+            }
         }
     }
 

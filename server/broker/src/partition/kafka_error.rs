@@ -16,16 +16,13 @@ pub fn of_append(error: &AppendError) -> AppendOutcome {
         | AppendError::InvalidTimestamps { .. } => Some(error.to_string()),
         _ => None,
     };
-    let record_errors = error.record_errors().to_vec();
-    let has_details = message.is_some() || !record_errors.is_empty();
-    let details = has_details.then(|| {
-        Box::new(AppendErrorDetails {
-            message,
-            record_errors,
-        })
-    });
+    let details = AppendErrorDetails {
+        message,
+        record_errors: error.record_errors().to_vec(),
+    };
+    let has_details = details != AppendErrorDetails::default();
     AppendOutcome {
-        details,
+        details: has_details.then(|| Box::new(details)),
         ..AppendOutcome::rejected(error.code())
     }
 }

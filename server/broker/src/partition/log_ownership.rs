@@ -10,9 +10,9 @@ use protocol::ids::Offset;
 pub(super) struct PartitionLogHolder {
     place: LogOwnership,
     /// The smallest log end offset since a move between directories last checked.
-    truncated_to: Option<Offset>,
+    pub(super) truncated_to: Option<Offset>,
     /// Responses may still be sent from the log's files below this offset.
-    sent_below: Offset,
+    pub(super) sent_below: Offset,
 }
 
 #[expect(
@@ -94,18 +94,6 @@ impl PartitionLogHolder {
     /// Records below `end` may be in a response that is being sent.
     pub(super) fn on_sent(&mut self, end: Offset) {
         self.sent_below = self.sent_below.max(end);
-    }
-
-    pub(super) fn take_truncated_to(&mut self) -> Option<Offset> {
-        self.truncated_to.take()
-    }
-
-    pub(super) fn sent_below(&self) -> Offset {
-        self.sent_below
-    }
-
-    pub(super) fn is_truncated(&self) -> bool {
-        self.truncated_to.is_some()
     }
 
     pub(super) fn is_lent(&self) -> bool {

@@ -34,7 +34,7 @@ impl<T> ResultCollector<T> {
     pub fn put(&self, index: usize, value: T) {
         let before = self.slots.borrow_mut()[index].replace(value);
         assert!(before.is_none(), "slot {index} filled twice");
-        self.missing.set(self.missing.get() - 1);
+        self.missing.update(|it| it - 1);
         if self.missing.get() == 0 {
             let slots = self.slots.take().into_iter();
             let values = slots.map(|slot| slot.expect("every slot is filled"));

@@ -16,22 +16,19 @@ impl Partition {
     /// Deletes the segments that are due. Errors are logged; the next check tries again. `checkpoint` makes the log
     /// start durable, and is run only if that is needed.
     pub async fn drop_expired(self: &Rc<Self>, checkpoint: impl Future<Output = ()>) {
-        let check = {
+        let (check, disk) = {
             let mut state = self.state.borrow_mut();
-            if !state.cleaner.is_idle() {
+            let Some(log) = state.log.get().filter(|_| state.cleaner.is_idle()) else {
                 return;
-            }
-            let high_watermark = state.role.high_watermark();
-            let log = state.log.get();
-            let check =
-                log.and_then(|log| Some((log.check_retention(high_watermark)?, log.disk())));
-            let check = check.filter(|(it, _)| !it.is_needless(clock::now_ms()));
-            if check.is_some() {
-                state.cleaner = Cleaner::Busy;
-            }
-            check
+            };
+            let check = log.check_retention(state.role.high_watermark());
+            let Some(check) = check.filter(|it| !it.is_needless(clock::now_ms())) else {
+                return;
+            };
+            let disk = log.disk();
+            state.cleaner = Cleaner::Busy;
+            (check, disk)
         };
-        let Some((check, disk)) = check else { return };
         let check = move || check.run_blocking(clock::now_ms());
         match disk.offload(DiskCallKind::Read, check).await {
             Ok(Some(expired)) => self.drop_segments(expired, disk, checkpoint).await,

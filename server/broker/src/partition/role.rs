@@ -184,7 +184,8 @@ impl Partition {
     pub async fn retire(&self) -> Option<(Log, Offset)> {
         self.reject_paused();
         self.stop_compaction();
-        self.wait_until(|state| !state.is_busy()).await;
+        self.wait_until(|state| !state.is_writing() && state.cleaner.is_idle())
+            .await;
         self.update(|state, completed| {
             let log = state.log.retire()?;
             state.role.retire();
@@ -235,11 +236,7 @@ impl PartitionState {
         }
     }
 
-    fn is_busy(&self) -> bool {
-        self.is_writing() || !self.cleaner.is_idle()
-    }
-
     pub(super) fn is_writing(&self) -> bool {
-        self.arriving.is_busy() || self.writer != Writer::Idle || self.flusher != Flusher::Idle
+        self.arriving.is_preparing || self.writer != Writer::Idle || self.flusher != Flusher::Idle
     }
 }

@@ -32,16 +32,12 @@ impl Writer {
     /// Becomes busy for `Partition::hold`, or reserves the next turn for it. Returns whether it became
     /// busy.
     pub(super) fn try_hold(&mut self) -> bool {
-        match self {
-            Writer::Idle | Writer::ReservedForHold => {
-                *self = Writer::Busy;
-                true
-            }
-            Writer::Busy | Writer::BusyHoldRequested => {
-                *self = Writer::BusyHoldRequested;
-                false
-            }
-        }
+        let is_free = matches!(self, Writer::Idle | Writer::ReservedForHold);
+        *self = match is_free {
+            true => Writer::Busy,
+            false => Writer::BusyHoldRequested,
+        };
+        is_free
     }
 
     /// Ends a turn between two writes. `Partition::hold` is next if it waits.

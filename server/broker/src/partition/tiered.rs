@@ -76,10 +76,8 @@ impl Partition {
         let mut log = lent.ok_or(ErrorCode::NotLeaderOrFollower)?;
         let (disk, now) = (log.disk(), clock::now_ms());
         let restart = move || {
-            (
-                engine::reserves::essential(|| log.restart_from_tiered(start, now)),
-                log,
-            )
+            let removed = engine::reserves::essential(|| log.restart_from_tiered(start, now));
+            (removed, log)
         };
         let (removed, log) = self.run_truncation(disk, restart).await;
         self.update(|state, completed| {

@@ -36,7 +36,7 @@ impl Partition {
         let Some(mut log) = self.state.borrow_mut().lend_log(epoch) else {
             return Ok(());
         };
-        let sent_below = self.state.borrow().log.sent_below();
+        let sent_below = self.state.borrow().log.sent_below;
         let committed = log.local_start_offset()..self.high_watermark();
         let now = clock::now_ms();
         let disk = log.disk();
@@ -132,12 +132,12 @@ impl Partition {
 
     /// The smallest end of the log since this was last called, if the log was truncated.
     pub fn take_truncated_to(&self) -> Option<Offset> {
-        self.state.borrow_mut().log.take_truncated_to()
+        self.state.borrow_mut().log.truncated_to.take()
     }
 
     /// Whether the log was truncated since [`Partition::take_truncated_to`].
     pub fn is_truncated(&self) -> bool {
-        self.state.borrow().log.is_truncated()
+        self.state.borrow().log.truncated_to.is_some()
     }
 }
 

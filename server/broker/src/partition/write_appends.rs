@@ -66,27 +66,22 @@ impl Partition {
 
     /// Completes the appends of a write, and continues with those that were queued meanwhile.
     pub(super) fn finish_write(self: &Rc<Self>, written: LogWriteResult) {
-        self.complete_or_await_flush(self.take_back(written));
+        self.complete_or_await_flush(written);
         self.watch_if_waiting();
         self.write_queued();
     }
 
-    /// Returns a completed write to the log.
-    fn take_back(&self, written: LogWriteResult) -> UnflushedWrite {
+    fn complete_or_await_flush(self: &Rc<Self>, written: LogWriteResult) {
         let mut state = self.state.borrow_mut();
         let log = state.log.in_use();
         let mut done = self.log_writer.spare_appends.take();
         let bytes = log.finish_write(written, &mut done);
-        UnflushedWrite {
+        let finished = UnflushedWrite {
             done,
             bytes,
             log_end: log.log_end_offset(),
             must_flush: log.flush_due() == Some(LogFlushScope::WholeLog),
-        }
-    }
-
-    fn complete_or_await_flush(self: &Rc<Self>, finished: UnflushedWrite) {
-        let mut state = self.state.borrow_mut();
+        };
         let completable = state.unflushed.admit(finished);
         if state.try_end_linger() {
             self.linger_ended.notify();

@@ -163,7 +163,8 @@ impl<'a> Checker<'a> {
         if route.is_internal && self.request.client_id() != ADMIN_CLIENT_ID {
             return Err(reject(ErrorCode::InvalidTopicException));
         }
-        let records = usable_records(self.request.version(), part)?;
+        let records =
+            usable_records(self.request.version(), part).map_err(AppendOutcome::rejected)?;
         let part = PartitionToAppend {
             key,
             batches: self.request.frame.slice_ref(records),
@@ -178,10 +179,8 @@ impl<'a> Checker<'a> {
         part: &PartitionProduceData<'_>,
         error: ErrorCode,
     ) -> AppendOutcome {
-        if matches!(
-            error,
-            ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
-        ) && let Some(bytes) = part.records.as_ref().and_then(|it| it.bytes())
+        if let ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId = error
+            && let Some(bytes) = part.records.as_ref().and_then(|it| it.bytes())
         {
             let batch = ProducedBatch {
                 topic: match topic.id.is_zero() {

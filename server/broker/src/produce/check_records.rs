@@ -4,40 +4,36 @@ use protocol::batch::{BatchError, BatchHeader, Compression};
 use protocol::error::ErrorCode;
 use protocol::messages::produce::PartitionProduceData;
 
-use crate::partition::AppendOutcome;
-
 /// Checks the records as Kafka's `ProduceRequest.validateRecords` does, which returns no error
 /// message, and removes an incomplete batch at their end. It rejects missing or several batches,
 /// formats other than 2, and zstd below version 7. Versions below 3 may contain any number of messages
-/// of any format.
+/// of any format, and without a complete one the error is NONE.
 pub fn usable_records<'a>(
     version: i16,
     partition: &'a PartitionProduceData<'_>,
-) -> Result<&'a [u8], AppendOutcome> {
-    let reject = |error: ErrorCode| Err(AppendOutcome::rejected(error));
+) -> Result<&'a [u8], ErrorCode> {
     let records = partition.records.as_ref().and_then(|it| it.bytes());
     let records = records.unwrap_or_default();
-    let first = match first_batch(records) {
-        Ok(Some(first)) => first,
-        Ok(None) if version < 3 => return reject(ErrorCode::None),
-        Ok(None) => return reject(ErrorCode::InvalidRecord),
-        Err(error) => return reject(error),
+    let first = match first_batch(records)? {
+        Some(first) => first,
+        None if version < 3 => return Err(ErrorCode::None),
+        None => return Err(ErrorCode::InvalidRecord),
     };
     if version >= 3 {
         let header = match BatchHeader::parse(first) {
             Ok(header) => header,
-            Err(BatchError::OtherMagic(_)) => return reject(ErrorCode::InvalidRecord),
-            Err(_) => return reject(ErrorCode::CorruptMessage),
+            Err(BatchError::OtherMagic(_)) => return Err(ErrorCode::InvalidRecord),
+            Err(_) => return Err(ErrorCode::CorruptMessage),
         };
         if version < 7 && header.attributes.compression() == Ok(Compression::Zstd) {
-            return reject(ErrorCode::UnsupportedCompressionType);
+            return Err(ErrorCode::UnsupportedCompressionType);
         }
     }
     match first_batch(&records[first.len()..]) {
         Ok(None) => Ok(first),
         _ if version < 3 => Ok(records),
-        Ok(Some(_)) => reject(ErrorCode::InvalidRecord),
-        Err(error) => reject(error),
+        Ok(Some(_)) => Err(ErrorCode::InvalidRecord),
+        Err(error) => Err(error),
     }
 }
 

@@ -138,7 +138,7 @@ impl<'a> Response<'a> {
         }
         let topic = self.shard.route_by_name(&self.topic_name())?;
         let key = TopicIdPartition::new(topic.id, PartitionIndex(partition));
-        Some(self.leaders.add(self.shard, self.request, key))
+        self.leaders.add(self.shard, self.request, key)
     }
 
     /// The name of the present topic, or its id if that is unknown.

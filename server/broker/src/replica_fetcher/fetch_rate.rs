@@ -24,14 +24,10 @@ impl FetchRate {
     pub fn record(&mut self, now: Instant) {
         let number = now.saturating_duration_since(self.began).as_secs() / SLOT_SECONDS;
         let slot = &mut self.slots[number as usize % SLOTS];
-        *slot = (
-            number,
-            if slot.0 == number {
-                slot.1.saturating_add(1)
-            } else {
-                1
-            },
-        );
+        if slot.0 != number {
+            *slot = (number, 0);
+        }
+        slot.1 = slot.1.saturating_add(1);
     }
 
     pub fn per_second(&self, now: Instant) -> f64 {

@@ -93,24 +93,19 @@ impl ReplicaFetcher {
             replica.retry.borrow_mut().on_success();
             replica.partition.on_leader_responded();
         }
-        let step = replica.partition.step_after_fetch(&requested, received);
-        self.take_step(shard, replica, step, Some((records, offsets)));
-    }
-
-    /// Takes the next step with a partition. `fetched` is what there is to append.
-    pub(super) fn take_step(
-        self: &Rc<Self>,
-        shard: &Shard,
-        replica: &Rc<FollowedPartition>,
-        step: AfterFetch,
-        fetched: Option<(Bytes, LeaderOffsets)>,
-    ) {
-        match step {
+        match replica.partition.step_after_fetch(&requested, received) {
             AfterFetch::Append { epoch_max } => {
-                let (records, offsets) = fetched.expect("only a fetch is followed by an append");
                 replica.leader_offsets.set((offsets, epoch_max));
                 self.append(shard, replica, records, epoch_max);
             }
+            step => self.take_step(replica, step),
+        }
+    }
+
+    /// Takes a step that needs no records.
+    pub(super) fn take_step(self: &Rc<Self>, replica: &Rc<FollowedPartition>, step: AfterFetch) {
+        match step {
+            AfterFetch::Append { .. } => unreachable!("only a fetch is followed by an append"),
             AfterFetch::Truncate(end) => self.truncate(replica, TruncationTarget::To(end)),
             AfterFetch::BeginAt(start) => self.truncate(replica, TruncationTarget::BeginAt(start)),
             AfterFetch::RequestRange => self.begin(replica, Activity::OutOfRange),

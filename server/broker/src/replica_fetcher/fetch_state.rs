@@ -52,10 +52,7 @@ impl Activity {
 }
 
 impl FollowedPartition {
-    pub(super) fn new(
-        partition: Rc<Partition>,
-        fetcher: Weak<ReplicaFetcher>,
-    ) -> Rc<FollowedPartition> {
+    pub(super) fn new(partition: Rc<Partition>, fetcher: Weak<ReplicaFetcher>) -> Rc<Self> {
         Rc::new(FollowedPartition {
             partition,
             fetcher,

@@ -72,7 +72,7 @@ impl ReplicaFetcher {
                     partition.step_after_fetch(&requested, LeaderFetchResult::Rejected(error))
                 }
             };
-            self.take_step(shard, replica, step, None);
+            self.take_step(replica, step);
         }
         Ok(())
     }

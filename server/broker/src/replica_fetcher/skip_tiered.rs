@@ -69,11 +69,10 @@ impl ReplicaFetcher {
     ) -> Result<(), OutboundError> {
         let replicas = self.tiered.take();
         let searched = self.search(shard, connection, &replicas).await;
-        for replica in replicas
-            .iter()
-            .filter(|it| it.activity.get() == Activity::Tiered)
-        {
-            self.take_step(shard, replica, AfterFetch::Pause, None);
+        for replica in &replicas {
+            if replica.activity.get() == Activity::Tiered {
+                self.take_step(replica, AfterFetch::Pause);
+            }
         }
         searched
     }
@@ -124,7 +123,7 @@ impl ReplicaFetcher {
                 AfterFetch::Pause
             }
         };
-        self.take_step(&shard, &search.replica, step, None);
+        self.take_step(&search.replica, step);
         self.ready.notify();
     }
 }

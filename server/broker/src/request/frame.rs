@@ -19,10 +19,8 @@ pub const FIRST_BUFFER_BYTES: usize = 4 * 1024;
 /// Why the bytes of a connection are not a request.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum FrameError {
-    /// The size is negative.
     #[error("Invalid receive (size = {0})")]
     Negative(i32),
-    /// The size is above the limit.
     #[error("Invalid receive (size = {size} larger than {key} = {max})")]
     TooLarge {
         /// The announced size.
@@ -32,7 +30,6 @@ pub enum FrameError {
         /// Its value.
         max: usize,
     },
-    /// The first bytes are those of a TLS client hello.
     #[error("a TLS client hello arrived on a PLAINTEXT listener")]
     Tls,
     /// The size is above the limit, and is the beginning of an HTTP method.
@@ -47,8 +44,8 @@ pub enum FrameError {
 pub struct FrameReader {
     buffer: PooledBuffer,
     size_max: usize,
-    /// Replaces `size_max` while the client logs in.
-    login_size_max: Option<usize>,
+    /// `sasl.server.max.receive.size`, which replaces `size_max` while the client logs in.
+    pub login_size_max: Option<usize>,
     /// The size up to which the next frame gets its whole buffer at once: that of the largest frame
     /// so far, up to a limit.
     trusted_bytes: usize,
@@ -90,11 +87,6 @@ impl FrameReader {
             trusted_bytes_max: TRUSTED_RESPONSE_BYTES_MAX,
             ..FrameReader::new(i32::MAX as usize)
         }
-    }
-
-    /// Sets `sasl.server.max.receive.size` as the limit of frames, or with `None` the usual one.
-    pub fn set_login_size_max(&mut self, bytes: Option<usize>) {
-        self.login_size_max = bytes;
     }
 
     /// Returns the buffer to receive into, and the number of bytes to receive. For a large frame

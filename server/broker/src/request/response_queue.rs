@@ -89,16 +89,6 @@ impl ResponseQueue {
         }
         self.drained.notify();
     }
-
-    fn fill(&self, number: u64, response: QueuedResponse) {
-        let index = (number - self.front.get()) as usize;
-        let mut slots = self.slots.borrow_mut();
-        slots[index] = Some(response);
-        drop(slots);
-        if index == 0 {
-            self.changed.notify();
-        }
-    }
 }
 
 impl PendingResponse {
@@ -129,8 +119,11 @@ impl ResponseSlot {
 
     fn put(&mut self, outcome: RequestOutcome, times: Option<CompletedRequestTimes>) {
         self.filled = true;
-        let response = QueuedResponse { outcome, times };
-        self.queue.fill(self.number, response);
+        let index = (self.number - self.queue.front.get()) as usize;
+        self.queue.slots.borrow_mut()[index] = Some(QueuedResponse { outcome, times });
+        if index == 0 {
+            self.queue.changed.notify();
+        }
     }
 }
 

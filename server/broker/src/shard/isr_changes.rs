@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 
 use node::TopicIdPartition;
 use replication::IsrProposal;
@@ -29,19 +28,18 @@ impl ProposedIsrChanges {
         let Some(change) = leader.isr_change() else {
             return;
         };
-        match self.in_flight.borrow_mut().entry(partition.key) {
-            Entry::Occupied(known) if known.get() == change => return,
-            Entry::Occupied(mut known) => drop(known.insert(change.clone())),
-            Entry::Vacant(unknown) => drop(unknown.insert(change.clone())),
+        let mut in_flight = self.in_flight.borrow_mut();
+        if in_flight.get(&partition.key) == Some(change) {
+            return;
         }
+        in_flight.insert(partition.key, change.clone());
         let mut unsent = self.unsent.borrow_mut();
         unsent.push((partition.key, change.clone()));
         self.added.notify();
     }
 
-    /// The changes to send.
     pub fn take_unsent(&self) -> Vec<(TopicIdPartition, IsrProposal)> {
-        std::mem::take(&mut *self.unsent.borrow_mut())
+        self.unsent.take()
     }
 
     /// The controller responded to `change`. If nothing was decided, [`ProposedIsrChanges::collect`] takes it again.

@@ -39,22 +39,21 @@ pub struct ExceedPermit {
 
 /// The memory of one large request and its response, counted until this is dropped.
 pub struct MemoryPermit {
-    charge: MemoryCharge,
+    pub charge: MemoryCharge,
     _held: Arc<()>,
-}
-
-impl MemoryPermit {
-    pub fn resize(&mut self, bytes: usize) {
-        self.charge.resize(bytes);
-    }
 }
 
 impl MemoryQueue {
     /// Waits for a permit of `bytes`.
     pub async fn admit(&self, bytes: usize) -> MemoryPermit {
-        let turn = QueueEntry::new(self);
+        let number = self.next.replace(self.next.get() + 1);
+        self.waiting.borrow_mut().push_back(number);
+        let _entry = QueueEntry {
+            queue: self,
+            number,
+        };
         let mut wait = MemoryWait::begin();
-        while !self.may_begin(turn.number, bytes) {
+        while !self.may_begin(number, bytes) {
             wait.log_if_long();
             ring::timer::sleep(MEMORY_CHECK_INTERVAL).await;
         }
@@ -105,21 +104,13 @@ impl MemoryWait {
 
 /// A position in the queue, released on drop.
 struct QueueEntry<'a> {
-    admission: &'a MemoryQueue,
+    queue: &'a MemoryQueue,
     number: u64,
-}
-
-impl<'a> QueueEntry<'a> {
-    fn new(admission: &'a MemoryQueue) -> QueueEntry<'a> {
-        let number = admission.next.replace(admission.next.get() + 1);
-        admission.waiting.borrow_mut().push_back(number);
-        QueueEntry { admission, number }
-    }
 }
 
 impl Drop for QueueEntry<'_> {
     fn drop(&mut self) {
-        let mut waiting = self.admission.waiting.borrow_mut();
+        let mut waiting = self.queue.waiting.borrow_mut();
         waiting.retain(|number| *number != self.number);
     }
 }
@@ -155,7 +146,7 @@ mod tests {
                     .await
                     .is_err()
             );
-            first.resize(300);
+            first.charge.resize(300);
             let second = admission.admit(600).await;
             assert!(
                 ring::timer::timeout(soon, admission.admit(600))

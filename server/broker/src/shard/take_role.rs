@@ -86,7 +86,8 @@ impl Shard {
 
     /// Whether the log has a later leader epoch than the controller. It would be cut to the leader's length.
     pub fn is_state_behind_log(&self, partition: &Partition, state: &PartitionImage) -> bool {
-        let latest = partition.log().ok().and_then(|log| log.latest_epoch());
+        let log = partition.log().ok();
+        let latest = log.as_ref().and_then(|log| log.latest_epoch());
         let Some(latest) = latest.filter(|latest| *latest > state.leader_epoch) else {
             return false;
         };
@@ -95,17 +96,11 @@ impl Shard {
                 "ZooKeeper",
                 "Stop all brokers and run `chiplog recover-zookeeper` for each",
             ),
-            Some(_)
-                if partition
-                    .log()
-                    .is_ok_and(|log| log.config().tiering.is_some()) =>
-            {
-                (
-                    "the metadata quorum",
-                    "Start all its replicas, so that chiplog's controller can elect the longest log. If this line is repeated after \
+            Some(_) if log.is_some_and(|log| log.config().tiering.is_some()) => (
+                "the metadata quorum",
+                "Start all its replicas, so that chiplog's controller can elect the longest log. If this line is repeated after \
                  that, see docs/recover.md",
-                )
-            }
+            ),
             Some(_) => (
                 "the metadata quorum",
                 "Start the controllers with their newest metadata log, or remove this log while the broker is stopped",

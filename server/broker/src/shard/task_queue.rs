@@ -34,15 +34,12 @@ impl SerialTaskQueue {
     }
 
     async fn run(self: Rc<Self>) {
-        loop {
-            let next = self.waiting.borrow_mut().pop_front();
-            let Some(task) = next else {
-                self.is_busy.set(false);
-                self.idle.notify();
-                return;
-            };
+        let next = || self.waiting.borrow_mut().pop_front();
+        while let Some(task) = next() {
             task.await;
         }
+        self.is_busy.set(false);
+        self.idle.notify();
     }
 }
 

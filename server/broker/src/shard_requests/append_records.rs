@@ -48,13 +48,6 @@ impl ShardRequest for AppendShardRequest {
 
     fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<AppendOutcome>>) {
         let gather = ResultCollector::new(self.partitions.len(), |outcomes| done.put(outcomes));
-        self.append(shard, &gather);
-    }
-}
-
-impl AppendShardRequest {
-    /// Appends to each partition; its outcome goes into the slot of the same index.
-    pub fn append(self, shard: &Rc<Shard>, gather: &Rc<ResultCollector<AppendOutcome>>) {
         for (slot, requested) in self.partitions.into_iter().enumerate() {
             requested.append(shard, self.params, gather.clone(), slot);
         }

@@ -5,11 +5,9 @@
 //! the leader what it has replicated. Below the local start a consumer reads from the store (`remote_plan`), and a
 //! follower gets OFFSET_MOVED_TO_TIERED_STORAGE.
 
-mod read_plan;
 mod read_result;
 mod remote_plan;
 
-use config::topic_log::DownConversionSettings;
 use engine::log::Log;
 use engine::{LogRead, LogReadError, LogReadRange};
 use node::TopicIdPartition;
@@ -23,8 +21,7 @@ use crate::shard::Shard;
 use crate::shard_requests::leader_throttle::is_held_back;
 use crate::shard_requests::readable_replicas::ReadableReplicas;
 use crate::shard_requests::record_slice::RecordSlice;
-pub use read_plan::ColdRead;
-pub use read_result::LogReadResult;
+pub use read_result::{ColdRead, LogReadResult};
 pub use remote_plan::RemoteBudget;
 
 /// The isolation level of a fetch (KIP-98).
@@ -118,7 +115,13 @@ impl ReadParams {
         result: &mut LogReadResult,
     ) -> Result<Option<Box<ColdRead>>, ErrorCode> {
         self.check_role(partition, requested)?;
-        check_format(partition.conversion(), self.supports)?;
+        let conversion = partition.conversion();
+        if conversion.needs_zstd && !self.supports.zstd {
+            return Err(ErrorCode::UnsupportedCompressionType);
+        }
+        if !conversion.is_enabled && !self.supports.batches {
+            return Err(ErrorCode::UnsupportedVersion);
+        }
         set_bounds(result, partition, self.isolation)?;
         result.nearer_replica = self.nearer_replica(partition, requested);
         if result.nearer_replica.is_some() {
@@ -144,13 +147,8 @@ impl ReadParams {
             return Ok(cold);
         };
         if attempt == ReadAttempt::First {
-            commit_replicated(
-                shard,
-                partition,
-                follower,
-                requested,
-                result.log_start_offset,
-            );
+            let log_start = result.log_start_offset;
+            commit_replicated(shard, partition, follower, requested, log_start);
             // The high watermark may have moved just now.
             set_bounds(result, partition, self.isolation)?;
         }
@@ -264,19 +262,4 @@ fn commit_replicated(
         leader.on_follower_fetch(&fetch, log_start);
     });
     shard.isr_changes.collect(partition);
-}
-
-/// Checks that the client supports the topic's compression, and that records may be converted if it
-/// does not support batches.
-fn check_format(
-    conversion: DownConversionSettings,
-    supports: ClientFormats,
-) -> Result<(), ErrorCode> {
-    if conversion.needs_zstd && !supports.zstd {
-        return Err(ErrorCode::UnsupportedCompressionType);
-    }
-    if !conversion.is_enabled && !supports.batches {
-        return Err(ErrorCode::UnsupportedVersion);
-    }
-    Ok(())
 }

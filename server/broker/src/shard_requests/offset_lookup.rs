@@ -10,7 +10,6 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use ring::event::{OneshotReceiver, oneshot};
 
-use crate::partition::kafka_error;
 use crate::shard::Shard;
 use crate::shard::messaging::{Responder, ShardRequest};
 use crate::shard_requests::fetch_records::FetchIsolation;
@@ -60,12 +59,10 @@ impl ListOffsetsShardRequest {
     fn begin_remote_searches(&self, shard: &Rc<Shard>) -> Vec<(usize, OneshotReceiver<Found>)> {
         let (isolation, deadline, mut searches) = (self.isolation, self.deadline, Vec::new());
         for (place, requested) in self.partitions.iter().copied().enumerate() {
-            let partition = shard
-                .node
-                .remote
-                .as_ref()
-                .and_then(|_| shard.partition(&requested.key));
-            if partition.is_some_and(|it| search::is_needed(&it, requested.query)) {
+            if shard.node.remote.is_some()
+                && let Some(partition) = shard.partition(&requested.key)
+                && search::is_needed(&partition, requested.query)
+            {
                 let (shard, (sender, found)) = (shard.clone(), oneshot());
                 ring::spawn(async move {
                     sender.send(find(&shard, &requested, isolation, deadline).await)
@@ -124,13 +121,7 @@ pub async fn find(
         query if search::is_needed(&partition, query) => {
             Box::pin(search::find(shard, &partition, query, deadline)).await?
         }
-        query => {
-            let look_up = partition.log()?.offset_for_timestamp(query);
-            look_up
-                .run()
-                .await
-                .map_err(|error| kafka_error::of_io(&error))?
-        }
+        query => search::find_locally(&partition, query).await?,
     };
     // A record that consumers may not read yet is not returned; the log start offset always is.
     match requested.query {

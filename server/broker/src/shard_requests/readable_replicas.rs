@@ -14,7 +14,6 @@ use crate::shard_requests::fetch_records::{PartitionToFetch, ReadParams};
 pub enum ReadableReplicas {
     /// The leader: for followers, and for consumers of old versions.
     Leader,
-    /// Any replica.
     Any,
     /// Any replica, preferably one on these brokers.
     Near(Arc<[BrokerId]>),

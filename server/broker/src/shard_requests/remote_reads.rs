@@ -46,7 +46,6 @@ const _: () = assert!(ERROR_DELAY.as_millis() < KEPT_FOR.as_millis());
 /// The downloads of a shard, running or kept.
 const DOWNLOADS_MAX: usize = 4096;
 
-/// The result of [`RemoteReads::read`].
 pub enum RemoteRead {
     Records(RemoteRecords),
     /// The store has no later batch below the upper bound, as in a log that was once compacted. The read continues at
@@ -199,10 +198,8 @@ impl Downloads {
             false => StoreWait::Downloading,
         };
         let mut running = Box::pin(log.download(range, key.isolation));
-        let failed = match running
-            .as_mut()
-            .poll(&mut Context::from_waker(Waker::noop()))
-        {
+        let mut context = Context::from_waker(Waker::noop());
+        let failed = match running.as_mut().poll(&mut context) {
             Poll::Ready(Ok(downloaded)) => return Ok(downloaded),
             Poll::Ready(Err(wait)) => Some(wait),
             Poll::Pending => None,

@@ -46,11 +46,11 @@ pub struct HandshakeState {
     fragments: Vec<u8>,
     /// Handshake messages and alerts to send.
     output: Vec<u8>,
-    is_closed_by_peer: bool,
+    /// Whether `close_notify` has arrived.
+    pub is_closed_by_peer: bool,
 }
 
 /// What rustls needs after one of its states was handled.
-#[derive(PartialEq, Eq)]
 enum NextStep {
     Continue,
     MoreInput,
@@ -115,17 +115,11 @@ impl HandshakeState {
         self.common().is_handshaking()
     }
 
-    /// Whether `close_notify` has arrived.
-    pub fn is_closed_by_peer(&self) -> bool {
-        self.is_closed_by_peer
-    }
-
     /// The verified certificates of the peer, its own first.
     pub fn peer_certificates(&self) -> Option<&[CertificateDer<'static>]> {
         self.common().peer_certificates()
     }
 
-    /// Whether the peer is the client or the server.
     pub fn peer(&self) -> TlsPeerRole {
         match self.connection {
             RustlsConnection::Server(_) => TlsPeerRole::Client,

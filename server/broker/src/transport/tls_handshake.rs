@@ -113,7 +113,7 @@ impl Transport {
             if let Err(failure) = result {
                 return Err(self.reject(handshake, failure).await);
             }
-            if handshake.state.is_handshaking() && handshake.state.is_closed_by_peer() {
+            if handshake.state.is_handshaking() && handshake.state.is_closed_by_peer {
                 return Err(closed_by_peer());
             }
         }
@@ -124,12 +124,7 @@ impl Transport {
         let (alert, peer) = (handshake.state.take_output(), handshake.state.peer());
         drop(handshake);
         let is_sent = !alert.is_empty() && self.socket.send_now(&alert).is_ok();
-        if is_sent
-            && matches!(
-                (peer, &failure),
-                (TlsPeerRole::Client, TlsFailure::Protocol(_))
-            )
-        {
+        if is_sent && let (TlsPeerRole::Client, TlsFailure::Protocol(_)) = (peer, &failure) {
             // The connection is closed in any case.
             let _ = ring::timer::timeout(ALERT_READ_WITHIN, self.discard_until_closed()).await;
         }

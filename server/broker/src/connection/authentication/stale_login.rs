@@ -70,10 +70,6 @@ pub fn is_open(key: ApiKey) -> bool {
 
 fn stored_key(shard: &Shard, query: &ScramCredentialQuery) -> Option<Vec<u8>> {
     let image = shard.image();
-    Some(
-        image
-            .scram_credential(&query.name, query.mechanism)?
-            .stored_key
-            .to_vec(),
-    )
+    let credential = image.scram_credential(&query.name, query.mechanism)?;
+    Some(credential.stored_key.to_vec())
 }

@@ -92,12 +92,9 @@ impl VersionedConnection {
 
     /// The lowest and highest level of a feature that the other node supports.
     pub fn supported_levels(&self, feature: &str) -> Option<(i16, i16)> {
-        let found = self
-            .versions
-            .supported_features
-            .iter()
-            .find(|it| it.name == feature);
-        found.map(|it| (it.min_version, it.max_version))
+        let mut supported = self.versions.supported_features.iter();
+        let found = supported.find(|it| it.name == feature)?;
+        Some((found.min_version, found.max_version))
     }
 
     /// Whether the other node is a controller with `chiplog.fast.failover`.

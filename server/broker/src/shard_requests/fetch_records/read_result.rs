@@ -1,14 +1,16 @@
-//! What a fetch has read of one partition.
+//! What a fetch has read of one partition, and what it still has to read from files.
 
-use engine::AbortedTransaction;
+use std::io;
+
+use engine::{AbortedTransaction, LogRead, PlannedTxnIndexLookup};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Offset};
 use replication::EpochEnd;
 
+use crate::partition::kafka_error;
 use crate::shard_requests::record_slice::RecordSlice;
-use crate::shard_requests::remote_reads::StoreWait;
+use crate::shard_requests::remote_reads::{StoreWait, add_aborted};
 
-/// The result of reading a partition.
 #[derive(Debug)]
 pub struct LogReadResult {
     /// NONE, or the reason why nothing is returned.
@@ -78,5 +80,34 @@ impl LogReadResult {
         let is_sent_on = self.nearer_replica.is_some();
         let has_failed = self.error != ErrorCode::None && self.store_wait.is_none();
         has_failed || self.diverging.is_some() || is_sent_on || self.is_hand_over
+    }
+}
+
+/// The part of a partition's read that needs its files.
+pub struct ColdRead {
+    /// `None` if the result has them already.
+    pub(super) records: Option<LogRead>,
+    pub(super) aborted: Option<PlannedTxnIndexLookup>,
+}
+
+impl ColdRead {
+    /// Completes `result`.
+    pub async fn run(self, result: &mut LogReadResult) {
+        if let Err(error) = self.try_run(result).await {
+            *result = LogReadResult::failed(kafka_error::of_io(&error));
+        }
+    }
+
+    async fn try_run(mut self, result: &mut LogReadResult) -> io::Result<()> {
+        if let Some(records) = self.records {
+            let slice = records.run().await?;
+            // If a segment was compacted, the records may come from a later one.
+            self.aborted = self.aborted.map(|it| it.below(slice.segment_end));
+            result.set_records(RecordSlice::File(slice));
+        }
+        if let Some(look_up) = self.aborted {
+            add_aborted(result.aborted.get_or_insert_default(), look_up.run().await?);
+        }
+        Ok(())
     }
 }

@@ -53,13 +53,8 @@ impl ReadParams {
             return Ok(None);
         }
         let range = self.range(requested, result.upper_bound);
-        match RemoteReads::read(
-            shard,
-            partition,
-            range,
-            self.isolation,
-            budget.watcher.as_ref(),
-        )? {
+        let watcher = budget.watcher.as_ref();
+        match RemoteReads::read(shard, partition, range, self.isolation, watcher)? {
             RemoteRead::Records(records) => {
                 budget.bytes += records.bytes.len().min(requested.max_bytes);
                 result.slice = Some(RecordSlice::Buffer(records.bytes));

@@ -115,7 +115,7 @@ impl RemoteLog {
 
     async fn with_aborted(
         &self,
-        range: LogReadRange,
+        mut range: LogReadRange,
         mut found: Downloaded,
     ) -> Result<Downloaded, Failure> {
         let (mut bytes, upper_bound) = (std::mem::take(&mut found.bytes), found.end);
@@ -126,13 +126,8 @@ impl RemoteLog {
             } else {
                 drop(bytes);
                 search.await?;
-                bytes = self
-                    .batches(LogReadRange {
-                        upper_bound,
-                        ..range
-                    })
-                    .await?
-                    .bytes;
+                range.upper_bound = upper_bound;
+                bytes = self.batches(range).await?.bytes;
             }
         }
         Ok(Downloaded { bytes, ..found })

@@ -55,59 +55,49 @@ pub async fn find(
     query: ListOffsetsQuery,
     deadline: Deadline,
 ) -> Result<Found, ErrorCode> {
-    RemoteLog::new(shard, partition)
-        .find(shard, query, deadline)
-        .await
+    let log = RemoteLog::new(shard, partition);
+    let mut is_reported = false;
+    let attempts = async {
+        loop {
+            let log_start = log.offsets()?.start;
+            let found = match query {
+                ListOffsetsQuery::At(time) => log.first_since(time).await,
+                _ => log.newest().await,
+            };
+            let failure = match found {
+                Ok(found) => return Ok(found),
+                Err(Failure::Replica(error)) => return Err(error),
+                Err(_) if log.offsets()?.start > log_start => continue,
+                Err(failure) => failure,
+            };
+            log.report(log_start, &failure);
+            is_reported = true;
+            ring::timer::sleep(ERROR_DELAY).await;
+            if !failure.is_transient() {
+                return Err(failure.code());
+            }
+        }
+    };
+    let ended = first_of(shard.until_stopping(), ring::timer::sleep_until(deadline.0));
+    if let First::A(result) = first_of(attempts, ended).await {
+        return result;
+    }
+    if shard.is_stopping() {
+        return Err(ErrorCode::NotLeaderOrFollower);
+    }
+    if !is_reported {
+        log.report(log.offsets()?.start, &Failure::TimedOut);
+    }
+    Err(ErrorCode::RequestTimedOut)
 }
 
 impl RemoteLog {
-    async fn find(
-        &self,
-        shard: &Shard,
-        query: ListOffsetsQuery,
-        deadline: Deadline,
-    ) -> Result<Found, ErrorCode> {
-        let mut is_reported = false;
-        let attempts = async {
-            loop {
-                let log_start = self.offsets()?.start;
-                let found = match query {
-                    ListOffsetsQuery::At(time) => self.first_since(time).await,
-                    _ => self.newest().await,
-                };
-                let failure = match found {
-                    Ok(found) => return Ok(found),
-                    Err(Failure::Replica(error)) => return Err(error),
-                    Err(_) if self.offsets()?.start > log_start => continue,
-                    Err(failure) => failure,
-                };
-                self.report(log_start, &failure);
-                is_reported = true;
-                ring::timer::sleep(ERROR_DELAY).await;
-                if !failure.is_transient() {
-                    return Err(failure.code());
-                }
-            }
-        };
-        let ended = first_of(shard.until_stopping(), ring::timer::sleep_until(deadline.0));
-        if let First::A(result) = first_of(attempts, ended).await {
-            return result;
-        }
-        if shard.is_stopping() {
-            return Err(ErrorCode::NotLeaderOrFollower);
-        }
-        if !is_reported {
-            self.report(self.offsets()?.start, &Failure::TimedOut);
-        }
-        Err(ErrorCode::RequestTimedOut)
-    }
-
     async fn first_since(&self, time: TimestampMs) -> Result<Found, Failure> {
         let mut next = self.offsets()?.start;
         loop {
             let spans = self.spans(next, usize::MAX).await?;
             let Some(last) = spans.last() else {
-                return self.find_locally(ListOffsetsQuery::At(time)).await;
+                return Ok(find_locally(&self.partition, ListOffsetsQuery::At(time)).await?);
             };
             next = last.end;
             for span in spans.iter().filter(|it| it.segment.max_timestamp >= time) {
@@ -123,7 +113,7 @@ impl RemoteLog {
         let rank = |it: TimestampAndOffset| (it.timestamp, Reverse(it.offset));
         let rank_max = |it: &Span| (it.segment.max_timestamp, Reverse(it.start));
         // In this order a segment that is deleted locally meanwhile is searched twice instead of never.
-        let mut best = self.find_locally(ListOffsetsQuery::MaxTimestamp).await?;
+        let mut best = find_locally(&self.partition, ListOffsetsQuery::MaxTimestamp).await?;
         let mut spans = self.all_spans().await?;
         spans.sort_unstable_by_key(rank_max);
         while let Some(span) = spans.pop_if(|it| Some(rank_max(it)) > best.map(rank)) {
@@ -167,14 +157,15 @@ impl RemoteLog {
             .await?;
         Ok(found.filter(|it| it.offset < span.end))
     }
+}
 
-    async fn find_locally(&self, query: ListOffsetsQuery) -> Result<Found, Failure> {
-        let look_up = self.partition.log()?.offset_for_timestamp(query);
-        Ok(look_up
-            .run()
-            .await
-            .map_err(|error| kafka_error::of_io(&error))?)
-    }
+/// Searches only the segments on this replica's disk.
+pub async fn find_locally(
+    partition: &Partition,
+    query: ListOffsetsQuery,
+) -> Result<Found, ErrorCode> {
+    let look_up = partition.log()?.offset_for_timestamp(query);
+    look_up.run().await.map_err(|it| kafka_error::of_io(&it))
 }
 
 /// The largest timestamp of the records from `from` on, and at least 0.
