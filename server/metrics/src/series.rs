@@ -6,6 +6,7 @@
 
 mod dead_letters;
 mod journal;
+mod shards;
 mod tiered;
 
 use crate::definition::{
@@ -76,7 +77,7 @@ macro_rules! series {
     };
 }
 
-journal::append_to! {
+shards::append_to! {
     // Each of these is given once for each topic, and once without a label for the whole broker.
     BytesIn = mbean_meter(TOPIC, "BytesInPerSec"), [topic],
         "Bytes that were appended as the leader.";
@@ -417,22 +418,6 @@ journal::append_to! {
         "Logs that a starting node has not loaded yet.";
     RequestDuration = histogram("chiplog_request_duration_seconds"), [request],
         "Time from the complete request to the last byte of its response.";
-    ShardBusySeconds = counter("chiplog_shard_busy_seconds_total"), [shard],
-        "Time in which a shard did not wait for work.";
-    ShardTurnDuration = histogram("chiplog_shard_turn_duration_seconds"), [shard],
-        "Time of one turn of a shard's event loop, in which its other work waits.";
-    ShardMailboxFull = counter("chiplog_shard_mailbox_full_total"), [shard],
-        "Messages of a shard that waited because another shard's mailbox was full.";
-    ShardConnectionMoves = counter("chiplog_shard_connection_moves_total"), [shard],
-        "Connections that left a shard for the one that owns their partitions.";
-    ActiveShards = gauge("chiplog_active_shards"), [],
-        "Shards that serve partitions. Under a light load these are fewer than all.";
-    ShardReplicaMoves = counter("chiplog_shard_replica_moves_total"), [],
-        "Replicas that have moved from one shard to another.";
-    ShardReplicas = gauge("chiplog_shard_replicas"), [shard],
-        "Online replicas that a shard owns, with those that it leads.";
-    ShardLeaders = gauge("chiplog_shard_leaders"), [shard],
-        "Partitions that a shard leads.";
     RequestMemoryBytes = gauge("chiplog_request_memory_bytes"), [shard],
         "Memory of the requests in progress.";
     RequestMemoryLimitBytes = gauge("chiplog_request_memory_limit_bytes"), [shard],

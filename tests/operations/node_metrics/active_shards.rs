@@ -20,7 +20,11 @@ const FIXED: [(&str, &str); 2] = [("num.shards", "4"), ("chiplog.active.shards",
 
 #[test]
 fn a_light_load_gets_one_shard_until_that_is_short_of_memory() {
-    let node = standalone(&[FIXED[0], ("queued.max.request.bytes", "16000000")]);
+    let node = standalone(&[
+        FIXED[0],
+        ("queued.max.request.bytes", "16000000"),
+        ("socket.request.max.bytes", "16000000"),
+    ]);
     node.create_topic("t", 64);
     let (mut client, records) = (node.connect(), batch(&[b"record"]));
     let head = Body::new().i16(-1).i16(-1).i32(30_000).i32(1).string("t");
