@@ -8,7 +8,7 @@ use chiplog_tests::fetched::{Isolation, fetch_partition};
 use chiplog_tests::journal_load::{Load, PARTITIONS, TOPIC, journal_files};
 use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::{KafkaRelease, Node, Setup, Target};
-use chiplog_tests::raw::try_end_offset;
+use chiplog_tests::raw::{set_broker_default, try_end_offset};
 use chiplog_tests::state::{SOON, reach};
 use test_rng::Rng;
 
@@ -139,7 +139,7 @@ fn kills(rounds: u64) {
     let mut node = start(setup(), WRITTEN);
     for round in 0..rounds {
         let load = Load::start(&node, &node.log_directory());
-        load.wait_for_requests(Rng::scrambled(round).below(300));
+        wait_around_a_move(&node, &load, round);
         node.kill();
         let acknowledged = load.stop();
         node.start_again_with("num.shards", &(1 + round % 3).to_string());
@@ -159,7 +159,7 @@ fn power_losses(file_system: &str, settings: &[(&str, &str)], rounds: u64) -> Op
     let (mut node, mut lost) = (start(on(&disk), settings), 0);
     for round in 0..rounds {
         let load = Load::start(&node, &disk.log_directory());
-        load.wait_for_requests(Rng::scrambled(round).below(300));
+        wait_around_a_move(&node, &load, round);
         disk.lose_power();
         node.kill();
         let acknowledged = load.stop();
@@ -168,8 +168,19 @@ fn power_losses(file_system: &str, settings: &[(&str, &str)], rounds: u64) -> Op
         lost += acknowledged.count_lost(&node);
         create_again(&node, settings);
     }
-    println!("{file_system} with {settings:?}: {rounds} power losses cost {lost} records");
+    let moves = node.output().matches("moved partitions").count();
+    println!(
+        "{file_system} with {settings:?}: {rounds} power losses and {moves} moves cost {lost} records"
+    );
     Some(lost)
+}
+
+/// Returns at a random time before, while or after partitions move to another shard.
+fn wait_around_a_move(node: &Node, load: &Load, round: u64) {
+    let active = (1 + round % 2).to_string();
+    let set = set_broker_default(&mut node.connect(), "chiplog.active.shards", &active);
+    assert_eq!(set.unwrap(), 0);
+    load.wait_for_requests(Rng::scrambled(round).below(600));
 }
 
 fn assert_refused_until_replay(setup: Setup, kafka: Target) {

@@ -1,4 +1,4 @@
-//! Random histories of three logs, which end with a fault at a random call. The replay gets a fault too.
+//! Random histories of three logs on two shards, which end with a fault at a random call. The replay gets a fault too.
 
 use super::*;
 use crate::disk::fault::{self, InjectedDiskCallFault};
@@ -14,9 +14,11 @@ const CALLS_MAX: [u64; 2] = [1000, 50];
 
 fn history(world: &mut World, rng: &mut Rng) -> Result<(), Stop> {
     let mut shard = Shard::start(world, &TOPICS)?;
+    // The journals of a second shard.
+    let mut others = Vec::new();
     for _ in 0..STEPS {
         let at = rng.below(TOPICS.len());
-        match rng.below(40) {
+        match rng.below(45) {
             0..20 => shard.turns(world, 1)?,
             20..26 => shard.turn(world, |_| !rng.one_in(4))?,
             26..28 => shard.pass(world, Written)?,
@@ -29,7 +31,24 @@ fn history(world: &mut World, rng: &mut Rng) -> Result<(), Stop> {
                 shard.remove_journals(world)?;
                 shard.create_journals(world)?;
             }
+            39..42 => {
+                // All logs move there, with their markers and pending bytes.
+                std::mem::swap(&mut shard.journals, &mut others);
+                shard.create_journals(world)?;
+            }
+            42..44 => {
+                let mut other = Shard {
+                    logs: Vec::new(),
+                    journals: others,
+                };
+                match rng.one_of(&[Some(Written), Some(Synced), None]) {
+                    Some(durability) => other.pass(world, durability)?,
+                    None => other.remove_journals(world)?,
+                }
+                others = other.journals;
+            }
             _ => {
+                others.clear();
                 world.open()?;
                 world.step(|it| it.directory().configure_journals(Setting::Auto))?;
                 (shard.logs, shard.journals) = (world.load()?, Vec::new());
