@@ -100,6 +100,8 @@ pub(crate) struct UnflushedLogFiles {
     pub(crate) unsynced: Vec<Arc<SealedSegment>>,
     /// Files were created or replaced since the last sync of the directory and the small files.
     pub(crate) new_names: bool,
+    /// A journal's marker was created or removed, for which only the directory needs a sync.
+    pub(crate) marker_changed: bool,
 }
 
 impl Log {

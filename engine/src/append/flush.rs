@@ -47,6 +47,8 @@ pub struct PlannedLogFlush {
     attachment: Option<Arc<Attachment>>,
     /// Also sync the directory's names, the topic id and the leader epochs.
     names: bool,
+    /// Also sync the directory's names.
+    marker: bool,
     recovery_point: Offset,
 }
 
@@ -59,6 +61,7 @@ pub struct LogFlushResult {
     /// To be flushed again if the flush did not begin.
     sealed: Vec<Arc<SealedSegment>>,
     names: bool,
+    marker: bool,
 }
 
 /// Why a flush failed.
@@ -130,6 +133,7 @@ impl Log {
             attachment: active.as_ref().and(self.journaling.attachment()).cloned(),
             active,
             names,
+            marker: std::mem::take(&mut self.flush.marker_changed),
             recovery_point,
         })
     }
@@ -144,6 +148,7 @@ impl Log {
                 let newer = std::mem::replace(&mut self.flush.unsynced, flushed.sealed);
                 self.flush.unsynced.extend(newer);
                 self.flush.new_names |= flushed.names;
+                self.flush.marker_changed |= flushed.marker;
                 return Err(AppendError::WriteFailed(error.to_string()));
             }
             Err(LogFlushError::Failed(error)) => {
@@ -174,7 +179,8 @@ impl PlannedLogFlush {
     pub async fn run(mut self) -> LogFlushResult {
         let active = self.active.take();
         let mut outcome = Ok(());
-        if self.names || !self.sealed.is_empty() {
+        let has_files = self.names || !self.sealed.is_empty();
+        if has_files || self.marker {
             let on = self.disk;
             let sync = move || {
                 let outcome = self.sync_rest_blocking();
@@ -182,7 +188,9 @@ impl PlannedLogFlush {
             };
             // A flush to the log's end is urgent: appends may wait for it.
             let work = match active {
-                Some(_) => DiskCallKind::Slow,
+                Some(_) if has_files => DiskCallKind::Slow,
+                // The markers of all logs of a shard change at once.
+                Some(_) => DiskCallKind::Sync,
                 None => DiskCallKind::LowPriority,
             };
             (self, outcome) = disk::offload(on, work, sync).await;
@@ -214,6 +222,7 @@ impl PlannedLogFlush {
             outcome,
             sealed: self.sealed,
             names: self.names,
+            marker: self.marker,
         }
     }
 
@@ -239,7 +248,7 @@ impl PlannedLogFlush {
             }
             sync_if_exists(&of_active(TxnIndex))?;
         }
-        if self.names || !self.sealed.is_empty() {
+        if self.names || self.marker || !self.sealed.is_empty() {
             sync_if_exists(&self.directory)?;
         }
         match self.directory.parent() {

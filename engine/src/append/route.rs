@@ -135,10 +135,12 @@ impl Log {
         now: TimestampMs,
     ) {
         let own = &mut self.journaling;
-        self.flush.new_names |= own.attached.take_if(|it| it.0.is_detached()).is_some();
+        self.flush.marker_changed |= own.attached.take_if(|it| it.0.is_detached()).is_some();
         match attached {
             None => {}
-            Some(Ok(attached)) => (own.attached, self.flush.new_names) = (Some(attached), true),
+            Some(Ok(attached)) => {
+                (own.attached, self.flush.marker_changed) = (Some(attached), true)
+            }
             Some(Err(error)) => {
                 tracing::warn!(%error, "a log cannot use the journal; trying again in a minute");
                 own.attach_failed_at = Some(now);

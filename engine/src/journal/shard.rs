@@ -92,12 +92,14 @@ impl Journals {
         }
         let slot = self.slot(log, durability);
         let address = std::ptr::from_ref(log).addr();
-        match slot.load.borrow_mut().add(address, now, writes_min) {
+        let is_lasting = match slot.load.borrow_mut().add(address, now, writes_min) {
             Level::Low => return None,
-            Level::Lasting if !log.is_offline() && !slot.has_task.replace(true) => {
-                ring::spawn(slot.clone().run())
-            }
-            Level::High | Level::Lasting => {}
+            // The load has lasted on the shard that the log comes from.
+            Level::High => log.journaling.attachment().is_some(),
+            Level::Lasting => true,
+        };
+        if is_lasting && !log.is_offline() && !slot.has_task.replace(true) {
+            ring::spawn(slot.clone().run());
         }
         let journal = slot.journal.borrow().clone()?;
         // Pending bytes count as memory for requests.

@@ -314,6 +314,7 @@ impl LogLoader {
             in_flight: None,
             unsynced: unsynced.unwrap_or_default(),
             new_names: self.created_files || self.recovered_from.is_some(),
+            marker_changed: false,
         }
     }
 
