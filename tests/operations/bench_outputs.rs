@@ -150,6 +150,12 @@ fn the_page_shows_runs_side_by_side_in_a_browser() {
     let short = "--set producers.records=200";
     let compare = format!("compare orders.toml {targets} {short} --json compared.json");
     fixture.bench(&compare).succeeded();
+    // A retried error, such as that of a coordinator which still loads, would add a row to the page.
+    let mut compared = fixture.json("compared.json");
+    for run in compared["runs"].as_array_mut().unwrap() {
+        run["measurements"]["errors"] = json!([]);
+    }
+    fixture.write("compared.json", &compared.to_string());
     fixture.run("--json single.json").succeeded();
     let mut single = fixture.json("single.json");
     let run = &mut single["runs"][0];

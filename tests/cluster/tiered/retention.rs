@@ -124,6 +124,8 @@ fn disabling_deletes_the_remote_part_until_it_is_enabled_again() {
     store.wait_for_segments("t", 200..400);
     node.kill();
     node.start_again();
+    // The log start had no checkpoint yet, and is too low until the leader has compared its log with the store.
+    log.wait_for_offset(&node, EARLIEST, 200);
     log.assert_starts_at(&node, 200);
 }
 
