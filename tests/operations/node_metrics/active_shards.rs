@@ -94,7 +94,7 @@ fn producers_with_requests_in_flight_move_and_keep_their_order() {
 
 /// A fetch that misses its record would wait for longer than the test.
 #[test]
-fn waiting_fetches_and_idle_sessions_follow_their_partitions() {
+fn fetch_sessions_go_on_when_partitions_and_connections_move() {
     let node = standalone(&FIXED);
     node.create_topic("t", SHARDS as i32);
     let open_all = || [0, 1, 2, 3].map(|partition| Session::open(&node, partition));
@@ -109,11 +109,16 @@ fn waiting_fetches_and_idle_sessions_follow_their_partitions() {
         assert_eq!(append(&mut node.connect(), "t", session.partition), 0);
         session.assert_gets_a_record(sent);
     }
-    activate(&node, SHARDS, SHARDS);
-    for session in &mut idle {
+    let fetch_again = |session: &mut Session| {
         let sent = session.send_next();
         session.assert_gets_a_record(sent);
-    }
+    };
+    // These fetches move their connections to the active shard, and the next ones back.
+    waiting.iter_mut().for_each(fetch_again);
+    activate(&node, SHARDS, SHARDS);
+    waiting.iter_mut().chain(&mut idle).for_each(fetch_again);
+    let sessions = "kafka_server_fetchsessioncache_numincrementalfetchsessions";
+    assert_eq!(MetricsPage::of(&node).sum(sessions, &[]), 8.0);
 }
 
 #[test]
@@ -166,6 +171,7 @@ struct Session {
     client: Connection,
     partition: i32,
     id: i32,
+    epoch: i32,
 }
 
 impl Session {
@@ -178,11 +184,13 @@ impl Session {
             client,
             partition,
             id,
+            epoch: 0,
         }
     }
 
     fn send_next(&mut self) -> i32 {
-        let body = fetch(i32::MAX, self.id, 1).i32(0).i32(0);
+        self.epoch += 1;
+        let body = fetch(i32::MAX, self.id, self.epoch).i32(0).i32(0);
         self.client.send(FETCH, 7, &body).unwrap()
     }
 

@@ -1,10 +1,10 @@
 //! Decides when a connection moves to the shard that owns its partitions, so that its requests need no other core.
 //!
 //! A follower (`follower`) and a member of a consumer group (`member`) move at most once. A producer moves whenever it keeps
-//! writing to one other shard (`producer`), and a `share` consumer likewise. Only a follower moves after a Fetch: fetch sessions stay on their shard.
+//! writing to one other shard (`producer`), and a `share` consumer likewise. Only a follower moves after a Fetch.
 //!
 //! When the number of active shards changes, all of that begins again: each connection that produces or fetches goes to
-//! the active shard that stands for its first one.
+//! the active shard that stands for its first one. A consumer takes its fetch session along.
 
 mod follower;
 mod member;
@@ -20,7 +20,7 @@ use protocol::api::ApiKey;
 use self::follower::ShardPreference;
 use self::producer::OwnerStreak;
 use super::ClientConnection;
-use crate::fetch::Fetches;
+use crate::fetch::{Fetches, MovedSession};
 use crate::shard::memory_admission::ExceedPermit;
 use crate::shard::{Shard, ShardId};
 
@@ -36,6 +36,7 @@ pub struct ShardAffinity {
     is_final: bool,
     streak: OwnerStreak,
     moved: MovedProducerCountGuard,
+    session: Option<Box<MovedSession>>,
 }
 
 impl ShardAffinity {
@@ -61,6 +62,9 @@ impl ShardAffinity {
         frame: &Bytes,
         priority: &mut Option<ExceedPermit>,
     ) -> Option<ShardId> {
+        if let Some(session) = self.session.take() {
+            Fetches::of(shard).adopt_session(shard, *session);
+        }
         let is_held = || connection.throttle.planned_end().is_some() || shard.is_stopping();
         let is_outdated = self.active != shard.node.active_shards()
             && (is_request_of(ApiKey::Produce, frame) || is_request_of(ApiKey::Fetch, frame));
@@ -88,11 +92,14 @@ impl ShardAffinity {
             ..ShardAffinity::default()
         };
         let to = Some(ShardId(self.home % self.active)).filter(|to| *to != shard.id);
-        // Only the first fetch of a session shows where a follower belongs.
-        if let Some(fetch) = follower::fetch_in(frame)
-            && (to.is_some() || fetch.replica_state.replica_id >= 0)
-        {
-            Fetches::of(shard).close_session(shard, fetch.session_id, connection.principal());
+        if let Some(fetch) = follower::fetch_in(frame) {
+            let take =
+                || Fetches::of(shard).take_session(fetch.session_id, &connection.principal());
+            match fetch.replica_state.replica_id {
+                // Only the first fetch of a session shows where a follower belongs.
+                0.. => drop(take()),
+                _ => self.session = to.and_then(|_| take()).map(Box::new),
+            }
         }
         to
     }

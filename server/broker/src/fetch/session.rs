@@ -26,6 +26,7 @@ use crate::shard_requests::fetch_records::{LogReadResult, PartitionToFetch, Read
 /// An idle session does not keep the memory that its busiest fetch has needed.
 const ROOM_PER_CHANGE: usize = 32;
 
+#[derive(Default)]
 pub struct Session {
     pub number: u64,
     /// The number of its fetches, and the parameters of the last one.
@@ -51,7 +52,7 @@ pub struct Session {
 }
 
 /// As the requests have it: since version 13 only the id, and before only the name.
-type TopicName = (Box<str>, Uuid);
+pub type TopicName = (Box<str>, Uuid);
 
 pub struct Topic {
     pub requested: TopicName,
@@ -97,23 +98,9 @@ struct Progress {
 
 impl Session {
     pub fn new(fetches: Weak<Fetches>, number: u64, routes_version: u64) -> Box<Session> {
-        Box::new(Session {
-            number,
-            fetch_count: 0,
-            params: None,
-            topics: Slab::new(),
-            topic_keys: HashMap::new(),
-            entries: Slab::new(),
-            entry_keys: HashMap::new(),
-            size: 0,
-            named: Vec::new(),
-            next_place: 0,
-            routes_version,
-            parts: Vec::new(),
-            reads: Vec::new(),
-            linger: FetchLinger::default(),
-            fetches,
-        })
+        let mut new = Box::<Session>::default();
+        (new.fetches, new.number, new.routes_version) = (fetches, number, routes_version);
+        new
     }
 
     /// Adds or changes partitions. One that is named twice keeps its first place and gets its last parameters.
@@ -123,10 +110,11 @@ impl Session {
         topic: &FetchTopic<'_>,
         partitions: impl Iterator<Item = FetchPartition>,
     ) {
+        let name = || (Box::from(&*topic.topic), topic.topic_id);
         let mut topic_key = None;
         for part in partitions {
-            let topic = *topic_key.get_or_insert_with(|| self.add_topic(shard, topic));
-            let mut wanted = PartitionToFetch {
+            let topic = *topic_key.get_or_insert_with(|| self.add_topic(shard, name()));
+            let wanted = PartitionToFetch {
                 key: TopicIdPartition::new(Uuid::ZERO, PartitionIndex(part.partition)),
                 fetch_offset: Offset(part.fetch_offset),
                 current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
@@ -134,31 +122,7 @@ impl Session {
                 log_start_offset: Offset(part.log_start_offset),
                 max_bytes: part.partition_max_bytes.max(0) as usize,
             };
-            let known = self.entry_keys.entry(entry_name(topic, part.partition));
-            let key = *known.or_insert_with(|| {
-                self.topics[topic as usize].entries += 1;
-                self.next_place += 1;
-                self.entries.insert(Entry {
-                    topic,
-                    wanted,
-                    place: self.next_place,
-                    slot: None,
-                    sent: None,
-                    read: None,
-                    readable_end: None,
-                }) as u32
-            });
-            let entry = &mut self.entries[key as usize];
-            // A follower drops a response that arrives after its new epoch has begun.
-            if entry.wanted.current_leader_epoch != wanted.current_leader_epoch {
-                (entry.sent, entry.readable_end) = (None, None);
-            }
-            // Any other request needs a read, which also checks the epoch of the client's last record.
-            let is_compared = wanted.last_fetched_epoch.0 >= 0;
-            (entry.readable_end).take_if(|end| *end != wanted.fetch_offset || is_compared);
-            wanted.key = entry.wanted.key;
-            entry.wanted = wanted;
-            self.named.push(key);
+            self.add_entry(topic, wanted);
         }
         self.size = self.size.max(self.entries.len());
         if self.named.len() > 2 * self.size {
@@ -167,8 +131,35 @@ impl Session {
         }
     }
 
-    fn add_topic(&mut self, shard: &Shard, topic: &FetchTopic<'_>) -> u32 {
-        let name = (Box::from(&*topic.topic), topic.topic_id);
+    pub fn add_entry(&mut self, topic: u32, mut wanted: PartitionToFetch) {
+        let name = entry_name(topic, wanted.key.partition.0);
+        let key = *self.entry_keys.entry(name).or_insert_with(|| {
+            self.topics[topic as usize].entries += 1;
+            self.next_place += 1;
+            self.entries.insert(Entry {
+                topic,
+                wanted,
+                place: self.next_place,
+                slot: None,
+                sent: None,
+                read: None,
+                readable_end: None,
+            }) as u32
+        });
+        let entry = &mut self.entries[key as usize];
+        // A follower drops a response that arrives after its new epoch has begun.
+        if entry.wanted.current_leader_epoch != wanted.current_leader_epoch {
+            (entry.sent, entry.readable_end) = (None, None);
+        }
+        // Any other request needs a read, which also checks the epoch of the client's last record.
+        let is_compared = wanted.last_fetched_epoch.0 >= 0;
+        (entry.readable_end).take_if(|end| *end != wanted.fetch_offset || is_compared);
+        wanted.key = entry.wanted.key;
+        entry.wanted = wanted;
+        self.named.push(key);
+    }
+
+    pub fn add_topic(&mut self, shard: &Shard, name: TopicName) -> u32 {
         let insert = |it: &TopicName| self.topics.insert(Topic::find(shard, it.clone())) as u32;
         *self.topic_keys.entry(name).or_insert_with_key(insert)
     }

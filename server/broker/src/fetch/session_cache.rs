@@ -1,6 +1,6 @@
 //! The fetch sessions of one shard's connections, with their ids, epochs and limits (KIP-227).
 //!
-//! A client that reconnects to another shard finds its session unknown and creates a new one, as after an eviction.
+//! A session moves with its connection. A client that reconnects to another shard creates a new one, as after an eviction.
 //! Followers have room of their own, so consumers cannot evict their sessions.
 //!
 //! Invariants: the epoch of a session counts its fetches, and a fetch with another epoch is rejected. A running fetch has
@@ -19,9 +19,10 @@ use security::principal::KafkaPrincipal;
 
 use super::Fetches;
 use super::params::{INITIAL_EPOCH, SessionClaim};
-use super::session::Session;
+use super::session::{Session, TopicName};
 use crate::request::ApiRequest;
 use crate::shard::Shard;
+use crate::shard_requests::fetch_records::PartitionToFetch;
 
 /// A session that was used within this time is only evicted for a larger one.
 const EVICTION_AFTER: Duration = Duration::from_secs(120);
@@ -69,6 +70,13 @@ pub struct OpenSession {
     fetches: Weak<Fetches>,
 }
 
+/// A session on its way to another shard.
+pub struct MovedSession {
+    claim: SessionClaim,
+    owner: Option<KafkaPrincipal>,
+    partitions: Vec<(TopicName, PartitionToFetch)>,
+}
+
 impl Fetches {
     /// Takes the session that a request continues, or begins a new one.
     pub(super) fn open(
@@ -82,11 +90,8 @@ impl Fetches {
         let session = if claim.is_incremental() {
             cache.resume(claim, &owner, ring::timer::now())?
         } else {
-            cache.close(std::mem::take(&mut claim.id), &owner);
-            cache.share_limits(shard);
-            cache.count += 1;
-            let number = cache.count * shard.count() as u64 + shard.id.0 as u64;
-            Session::new(Rc::downgrade(self), number, shard.routes_version())
+            cache.close(std::mem::take(&mut claim.id), &request.principal);
+            cache.new_session(shard, self)
         };
         Ok(OpenSession {
             claim,
@@ -96,10 +101,32 @@ impl Fetches {
         })
     }
 
-    /// Ends a session whose client continues on another shard.
-    pub(crate) fn close_session(&self, shard: &Shard, id: i32, client: KafkaPrincipal) {
-        let owner = shard.config.authorizer.is_some().then_some(client);
-        self.cache.borrow_mut().close(id, &owner);
+    /// Ends a session here whose client continues on another shard.
+    pub(crate) fn take_session(&self, id: i32, client: &KafkaPrincipal) -> Option<MovedSession> {
+        let mut cache = self.cache.borrow_mut();
+        let cached = cache.close(id, client)?;
+        let session = cached.session?;
+        let mut entries = Vec::from_iter(session.entries.iter().map(|(_, it)| it));
+        entries.sort_unstable_by_key(|it| it.place);
+        let name = |topic| session.topics[topic as usize].requested.clone();
+        Some(MovedSession {
+            claim: cached.claim,
+            owner: cached.owner,
+            partitions: Vec::from_iter(entries.iter().map(|it| (name(it.topic), it.wanted))),
+        })
+    }
+
+    /// Continues it with the same id and epoch, if there is room. Its next fetch reads all partitions.
+    pub(crate) fn adopt_session(self: &Rc<Self>, shard: &Shard, moved: MovedSession) {
+        let mut cache = self.cache.borrow_mut();
+        let mut session = cache.new_session(shard, self);
+        session.size = moved.partitions.len();
+        for (topic, wanted) in moved.partitions {
+            let topic = session.add_topic(shard, topic);
+            session.add_entry(topic, wanted);
+        }
+        let id = cache.add(moved.claim, moved.owner, session.size, ring::timer::now());
+        cache.put_back(id, Some(session));
     }
 }
 
@@ -134,11 +161,7 @@ impl OpenSession {
     /// The client gets the response, so its next fetch may continue the session.
     pub fn keep(mut self) {
         let (id, session) = (std::mem::take(&mut self.claim.id), self.session.take());
-        self.with_cache(|cache| {
-            if let Some(cached) = cache.by_id.get_mut(&id) {
-                (cached.session, cached.last_used) = (session, ring::timer::now());
-            }
-        });
+        self.with_cache(|cache| cache.put_back(id, session));
     }
 
     fn with_cache<T>(&self, call: impl FnOnce(&mut SessionCache) -> T) -> T {
@@ -193,12 +216,15 @@ impl SessionCache {
         }
     }
 
-    /// The active shards have the sessions of all consumers.
-    fn share_limits(&mut self, shard: &Shard) {
+    fn new_session(&mut self, shard: &Shard, fetches: &Rc<Fetches>) -> Box<Session> {
+        // The active shards have the sessions of all consumers.
         let (room, active) = (&mut self.rooms[0], shard.node.active_shards());
         let slots = shard.config.max_incremental_fetch_session_cache_slots;
         room.slots_max = slots.div_ceil(active);
         room.partitions_max = PARTITIONS_MAX * shard.count() / active;
+        self.count += 1;
+        let number = self.count * shard.count() as u64 + shard.id.0 as u64;
+        Session::new(Rc::downgrade(fetches), number, shard.routes_version())
     }
 
     fn resume(
@@ -224,16 +250,22 @@ impl SessionCache {
         Ok(session)
     }
 
-    fn close(&mut self, id: i32, owner: &Option<KafkaPrincipal>) {
-        if id != 0 && self.by_id.get(&id).is_some_and(|it| it.owner == *owner) {
-            self.remove(id);
+    fn put_back(&mut self, id: i32, session: Option<Box<Session>>) {
+        if let Some(cached) = self.by_id.get_mut(&id) {
+            (cached.session, cached.last_used) = (session, ring::timer::now());
         }
     }
 
-    /// Returns the id of the new session, or 0 if there is no room.
+    fn close(&mut self, id: i32, client: &KafkaPrincipal) -> Option<Cached> {
+        let owner = self.by_id.get(&id)?.owner.as_ref();
+        let is_own = owner.is_none_or(|it| it == client);
+        is_own.then(|| self.remove(id))?
+    }
+
+    /// Returns the id of the session, or 0 if there is no room. One that has moved here keeps its id, if that is free.
     fn add(
         &mut self,
-        claim: SessionClaim,
+        mut claim: SessionClaim,
         owner: Option<KafkaPrincipal>,
         size: usize,
         now: Instant,
@@ -242,12 +274,15 @@ impl SessionCache {
             log_full("a client gets no fetch session");
             return 0;
         }
-        let (range, id) = &mut self.ids;
-        let mut after_last = (*id + 1..range.end).chain(range.clone());
-        let unused = after_last.find(|it| !self.by_id.contains_key(it));
-        *id = unused.expect("a shard has more ids than sessions");
+        if claim.id == 0 || self.by_id.contains_key(&claim.id) {
+            let (range, last) = &mut self.ids;
+            let mut after_last = (*last + 1..range.end).chain(range.clone());
+            let unused = after_last.find(|it| !self.by_id.contains_key(it));
+            *last = unused.expect("a shard has more ids than sessions");
+            (claim.id, claim.epoch) = (*last, 1);
+        }
         let cached = Cached {
-            claim: SessionClaim { epoch: 1, ..claim },
+            claim,
             owner,
             last_used: now,
             size,
@@ -256,8 +291,8 @@ impl SessionCache {
         };
         let room = &mut self.rooms[usize::from(claim.is_follower)];
         (room.sessions, room.partitions) = (room.sessions + 1, room.partitions + size);
-        self.by_id.insert(*id, cached);
-        *id
+        self.by_id.insert(claim.id, cached);
+        claim.id
     }
 
     /// Sessions whose clients are gone are removed, since each append marks them. If the room is still full, a
@@ -297,11 +332,11 @@ impl SessionCache {
         self.remove(id);
     }
 
-    fn remove(&mut self, id: i32) {
-        if let Some(cached) = self.by_id.remove(&id) {
+    fn remove(&mut self, id: i32) -> Option<Cached> {
+        self.by_id.remove(&id).inspect(|cached| {
             let room = &mut self.rooms[usize::from(cached.claim.is_follower)];
             (room.sessions, room.partitions) = (room.sessions - 1, room.partitions - cached.size);
-        }
+        })
     }
 }
 
