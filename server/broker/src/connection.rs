@@ -36,7 +36,7 @@ use node::metrics::requests::QueuedRequestTimes;
 use node::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
 use node::quota::connection_throttle::ConnectionThrottle;
 use node::state::share_sessions::ConnectionId;
-use ring::event::{LocalNotify, first_of, oneshot};
+use ring::event::{First, LocalNotify, first_of, oneshot};
 use ring::net::{Piece, TcpStream};
 use security::principal::KafkaPrincipal;
 
@@ -78,10 +78,8 @@ pub struct ClientConnection {
     /// When the stopping node has ended its direction.
     finished_sending: OnceCell<Instant>,
     reason: RefCell<Option<String>>,
-    /// What the task that reads gets from the shard that served the connection before, or leaves for the next.
+    /// What the task that reads gets from the shard that served the connection before.
     reader_state: Cell<Option<ReaderState>>,
-    /// The shard that continues to serve the connection.
-    moves_to: Cell<Option<ShardId>>,
     throttle: ConnectionThrottle,
     /// Set by its first ShareFetch.
     share_id: Cell<Option<ConnectionId>>,
@@ -156,7 +154,6 @@ impl ClientConnection {
             finished_sending: OnceCell::new(),
             reason: RefCell::new(None),
             reader_state: Cell::new(None),
-            moves_to: Cell::new(None),
             share_id: Cell::new(None),
             throttle: ConnectionThrottle::default(),
             counted: RefCell::new(Some(counted)),
@@ -169,15 +166,15 @@ impl ClientConnection {
     /// returned; otherwise the caller closes the transport.
     pub async fn run(self: Rc<Self>, shard: Rc<Shard>) -> Option<MovedConnection> {
         let dispatcher = Dispatcher::new(&shard);
-        {
+        let ended = {
             let reader = pin!(self.read_requests(&shard, &dispatcher));
             let writer = pin!(self.write_responses());
             // One that was closed on its arrival does not serve the request that moved with it.
-            first_of(self.closed.wait(), first_of(reader, writer)).await;
-        }
+            first_of(self.closed.wait(), first_of(reader, writer)).await
+        };
         dispatcher.abandon_fetches(&self);
         let counted = self.counted.take();
-        if let Some(to) = self.moves_to.get() {
+        if let First::B(First::A(Some((to, reader_state)))) = ended {
             return Some(MovedConnection {
                 to,
                 listener: self.listener,
@@ -187,7 +184,7 @@ impl ClientConnection {
                 share_id: self.share_id.get(),
                 software: counted?.leave(),
                 transport: self.transport.hand_over(),
-                reader_state: self.reader_state.take()?,
+                reader_state,
             });
         }
         self.ended.notify();
@@ -234,11 +231,12 @@ impl ClientConnection {
         }
     }
 
+    /// Returns the next shard, or `None` if the connection has ended.
     async fn read_requests(
         self: &Rc<Self>,
         shard: &Rc<Shard>,
         dispatcher: &Dispatcher,
-    ) -> Option<()> {
+    ) -> Option<(ShardId, ReaderState)> {
         let mut frames = Vec::new();
         let mut priority = None;
         let mut affinity = ShardAffinity::new(shard);
@@ -260,15 +258,14 @@ impl ClientConnection {
             if let Some(first) = frames.first().filter(|_| sasl.is_complete())
                 && let Some(to) = affinity.next_shard(shard, self, first, &mut priority).await
             {
-                self.reader_state.set(Some(ReaderState {
+                let state = ReaderState {
                     requests: frames,
                     reader,
                     authentication: sasl.authentication,
                     affinity,
-                }));
-                self.moves_to.set(Some(to));
+                };
                 ShardCounterKind::ConnectionsMovedAway.add(1);
-                return None;
+                return Some((to, state));
             }
             for (later, frame) in (0..frames.len()).rev().zip(frames.drain(..)) {
                 let times = QueuedRequestTimes::new(received_at);

@@ -18,7 +18,7 @@ mod append_as_leader;
 mod change_shard;
 pub(crate) mod changes;
 mod compaction;
-pub(crate) mod delete_records;
+mod delete_records;
 pub mod fetch_watcher;
 mod flush_log;
 pub(crate) mod follower_next_step;
@@ -57,7 +57,6 @@ use admit_acks_all::LastAppendRejection;
 use append_as_leader::ValidationQueue;
 use config::topic_log::{DownConversionSettings, TopicSettings};
 use controller::image::PartitionImage;
-use delete_records::DeleteRecordsPurgatory;
 use engine::TopicPartition;
 use engine::append::RecordError;
 use engine::log::Log;
@@ -186,8 +185,8 @@ pub struct Partition {
     pub restoration: restoration::Restoration,
     state: RefCell<PartitionState>,
     log_writer: Rc<LogWriter>,
-    /// Notified when a task has ended its turn, so that a condition of [`Partition::wait_until`] may hold.
-    task_ended: LocalNotify,
+    /// Notified when a task has ended its turn, and after each [`Partition::update`].
+    changed: LocalNotify,
     /// Notified when the number of waiting appends reaches that in [`Flusher::Lingering`].
     linger_ended: LocalNotify,
     watch: RefCell<Option<watched::Watch>>,
@@ -213,7 +212,6 @@ struct PartitionState {
     /// Writes whose appends are acknowledged after a flush.
     unflushed: UnflushedWrites,
     appends: PendingAppends,
-    deletions: DeleteRecordsPurgatory,
     fetches: WaitingFetches,
 }
 
@@ -303,7 +301,6 @@ impl Partition {
             moving: false,
             unflushed: UnflushedWrites::default(),
             appends: PendingAppends::new(counters.clone()),
-            deletions: DeleteRecordsPurgatory::default(),
             fetches: WaitingFetches::default(),
         };
         Rc::new(Partition {
@@ -313,7 +310,7 @@ impl Partition {
             restoration: replica.restoration,
             state: RefCell::new(state),
             log_writer,
-            task_ended: LocalNotify::new(),
+            changed: LocalNotify::new(),
             linger_ended: LocalNotify::new(),
             watch: RefCell::default(),
         })
@@ -354,7 +351,7 @@ impl Partition {
     }
 
     pub fn with_log<T>(&self, call: impl FnOnce(&mut Log) -> T) -> Result<T, ErrorCode> {
-        match self.state.borrow_mut().log.get_mut() {
+        match &mut self.state.borrow_mut().log.on_shard {
             Some(log) => Ok(call(log)),
             None => Err(ErrorCode::NotLeaderOrFollower),
         }
@@ -390,7 +387,7 @@ impl Partition {
     /// of appends, and on whether the log is lent.
     async fn wait_until(&self, mut holds: impl FnMut(&mut PartitionState) -> bool) {
         while !holds(&mut self.state.borrow_mut()) {
-            self.task_ended.wait().await;
+            self.changed.wait().await;
         }
     }
 }

@@ -20,7 +20,6 @@ mod fetch_response;
 mod fetch_state;
 mod leader_log_range;
 mod skip_tiered;
-mod topic_id_mapping;
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -40,7 +39,7 @@ use crate::shard::services::PerShardService;
 #[derive(Default)]
 pub struct ReplicaFetcherManager {
     by_leader: RefCell<HashMap<BrokerId, Rc<ReplicaFetcher>>>,
-    leaders: RefCell<TrustedKeyMap<TopicIdPartition, BrokerId>>,
+    by_partition: RefCell<TrustedKeyMap<TopicIdPartition, Rc<ReplicaFetcher>>>,
 }
 
 impl PerShardService for ReplicaFetcherManager {}
@@ -79,9 +78,7 @@ impl ReplicaFetcherManager {
     }
 
     pub(crate) fn on_moved_away(&self, key: &TopicIdPartition) {
-        let fetcher = self.find(key).and_then(|it| it.fetcher.upgrade());
-        fetcher.inspect(|it| it.needs_new_connection.set(true));
-        self.stop(key);
+        (self.stop(key)).inspect(|it| it.needs_new_connection.set(true));
     }
 
     /// The fetches a second of the slowest fetcher that has partitions.
@@ -96,8 +93,7 @@ impl ReplicaFetcherManager {
     }
 
     fn find(&self, key: &TopicIdPartition) -> Option<Rc<fetch_state::FollowedPartition>> {
-        let (leaders, by_leader) = (self.leaders.borrow(), self.by_leader.borrow());
-        let fetcher = by_leader.get(leaders.get(key)?)?;
+        let fetcher = self.by_partition.borrow().get(key)?.clone();
         fetcher.replicas.borrow().get(key).cloned()
     }
 
@@ -108,15 +104,12 @@ impl ReplicaFetcherManager {
             ring::spawn(fetcher.clone().run(shard.clone()));
             fetcher
         });
-        self.leaders.borrow_mut().insert(partition.key, leader);
+        (self.by_partition.borrow_mut()).insert(partition.key, fetcher.clone());
         fetcher.add(partition.clone());
     }
 
-    fn stop(&self, key: &TopicIdPartition) {
-        if let Some(leader) = self.leaders.borrow_mut().remove(key)
-            && let Some(fetcher) = self.by_leader.borrow().get(&leader)
-        {
-            fetcher.remove(key);
-        }
+    fn stop(&self, key: &TopicIdPartition) -> Option<Rc<ReplicaFetcher>> {
+        let fetcher = self.by_partition.borrow_mut().remove(key);
+        fetcher.inspect(|it| it.remove(key))
     }
 }

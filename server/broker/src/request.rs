@@ -55,20 +55,11 @@ pub(crate) fn peek_body<'a, T>(
     frame: &'a [u8],
     decode: impl FnOnce(&mut WireDecoder<'a>, i16) -> Result<T, DecodeError>,
 ) -> Option<T> {
-    let (mut body, version) = skip_header(api, frame)?;
-    if !api.spec().has_version(version) {
-        return None;
-    }
-    decode(&mut body, version).ok()
-}
-
-/// The body and the version in a frame of `api`. `None` for another API or an invalid header.
-pub(crate) fn skip_header(api: ApiKey, frame: &[u8]) -> Option<(WireDecoder<'_>, i16)> {
     let after_key = frame.strip_prefix(&api.code().to_be_bytes())?;
     let version = i16::from_be_bytes(*after_key.first_chunk()?);
     let mut decoder = WireDecoder::new(frame);
     RequestHeader::decode(&mut decoder, api.spec().request_header_version(version)).ok()?;
-    Some((decoder, version))
+    (api.spec().has_version(version)).then(|| decode(&mut decoder, version).ok())?
 }
 
 /// What a handler returns.

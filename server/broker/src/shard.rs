@@ -19,7 +19,6 @@ pub(crate) mod routes;
 pub mod services;
 mod take_role;
 pub mod task_lock;
-pub mod task_queue;
 pub mod tiered_replicas;
 pub mod unwritable_partitions;
 

@@ -2,7 +2,6 @@
 //! request, and `partition/result_collector` collects the results on each shard.
 
 pub mod append_records;
-pub mod delete_records;
 pub mod fetch_records;
 pub(crate) mod leader_throttle;
 pub mod offset_lookup;

@@ -10,7 +10,6 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use coordinator::state_machine::ProducerIdAndEpoch;
 use coordinator::transaction::{TransactionVersion, TxnTopicPartition};
 use engine::append::AppendOrigin;
 use engine::{BatchToVerify, VerificationGuard};
@@ -25,9 +24,6 @@ use crate::shard::messaging::{Responder, ShardRequest, ShardResponseAddress};
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
 use crate::transaction::ProduceTransaction;
-
-/// Batches of coordinators have no sequence numbers.
-const NO_SEQUENCE: i32 = -1;
 
 /// The result of the first attempt to append a batch.
 enum Attempt {
@@ -72,27 +68,42 @@ pub async fn append(
         }
     });
     let attempts = attempts.await;
-    let before_verification = ring::timer::latest();
-    let rejections = rejections(shard, transaction, &attempts).await;
+    let (image, before_verification) = (shard.image(), ring::timer::latest());
+    let name = |part: &PartitionToAppend| {
+        Some(TxnTopicPartition {
+            topic: image.topic_by_id(part.key.topic_id)?.name.clone(),
+            partition: part.key.partition,
+        })
+    };
+    let names = BTreeSet::from_iter(attempts.iter().filter_map(|attempt| match attempt {
+        Attempt::Unverified(part) => name(part),
+        Attempt::Ended(_) | Attempt::Appending(_) => None,
+    }));
+    let mut verified = Ok(Vec::new());
+    if !names.is_empty() {
+        let handlers = handlers::of(shard);
+        verified = handlers.verify_transaction(shard, transaction, names).await;
+    }
+    let error_of = |name| match &verified {
+        Err(error) => Some(*error),
+        Ok(rejections) => Some(rejections.iter().find(|(of, _)| *of == name)?.1),
+    };
     let verification_time = ring::timer::latest().saturating_duration_since(before_verification);
-    let mut placed_by = Vec::with_capacity(attempts.len());
+    let mut placed_by = vec![None; attempts.len()];
     let mut again = PartitionsByShard::default();
-    for (attempt, rejection) in attempts.into_iter().zip(rejections) {
-        placed_by.push(match attempt {
-            Attempt::Appending(number) => Some(number),
-            Attempt::Ended(_) | Attempt::Unverified(_) => None,
-        });
-        match (attempt, rejection) {
-            (Attempt::Appending(_), _) => {}
-            (Attempt::Ended(outcome), _) | (Attempt::Unverified(_), Some(outcome)) => {
-                again.add_result(outcome);
-            }
-            (Attempt::Unverified(part), None) => again.add(shard.owner(&part.key), part),
+    for (attempt, placed_by) in attempts.into_iter().zip(&mut placed_by) {
+        match attempt {
+            Attempt::Appending(number) => *placed_by = Some(number),
+            Attempt::Ended(outcome) => again.add_result(outcome),
+            Attempt::Unverified(part) => match name(&part).and_then(error_of) {
+                Some(error) => again.add_result(rejected(transaction, error)),
+                None => again.add(shard.owner(&part.key), part),
+            },
         }
     }
-    let again = again.send_requests(shard, shard_request);
+    let again = again.gather(shard, shard_request);
     placed();
-    let mut again = again.results().await.into_iter();
+    let mut again = again.await.into_iter();
     let mut outcomes = Vec::with_capacity(promised.len());
     for promised in promised {
         outcomes.push(promised.await.into_iter());
@@ -105,42 +116,6 @@ pub async fn append(
     outcomes
         .map(|outcome| outcome.expect("one outcome for each part"))
         .collect()
-}
-
-/// Verifies the attempts that need it. Returns an entry for each attempt, which is an outcome if
-/// the coordinator rejected it.
-async fn rejections(
-    shard: &Rc<Shard>,
-    transaction: &ProduceTransaction,
-    attempts: &[Attempt],
-) -> Vec<Option<AppendOutcome>> {
-    let image = shard.image();
-    let name = |attempt: &Attempt| {
-        let Attempt::Unverified(part) = attempt else {
-            return None;
-        };
-        let topic = image.topic_by_id(part.key.topic_id)?;
-        Some(TxnTopicPartition {
-            topic: topic.name.clone(),
-            partition: part.key.partition,
-        })
-    };
-    let names: BTreeSet<_> = attempts.iter().filter_map(name).collect();
-    if names.is_empty() {
-        return attempts.iter().map(|_| None).collect();
-    }
-    let verified = handlers::of(shard)
-        .verify_transaction(shard, transaction, names)
-        .await;
-    let rejection = |attempt: &Attempt| {
-        let name = name(attempt)?;
-        let error = match &verified {
-            Err(error) => *error,
-            Ok(rejections) => rejections.iter().find(|(of, _)| *of == name)?.1,
-        };
-        Some(rejected(transaction, error))
-    };
-    attempts.iter().map(rejection).collect()
 }
 
 /// The outcome for a producer whose transaction the coordinator did not confirm. Transient errors
@@ -219,41 +194,22 @@ fn guard_of(
     if part.origin != AppendOrigin::Client || !header.attributes.is_transactional() {
         return None;
     }
-    let partition = shard.partition(&part.key)?;
-    partition.leader().ok()?;
     let batch = BatchToVerify {
         producer: header.producer_id,
         epoch: header.producer_epoch,
         sequence: header.base_sequence,
         has_own_epoch: version.bumps_epoch(),
     };
-    let begun = partition.with_log(|log| log.begin_verification(batch, clock::now_ms()));
-    begun.ok()?
+    begin_verification(shard, part.key, batch).ok()?
 }
 
-/// Begins the verification of a producer's transaction on the shard that owns the partition.
-/// Returns its guard, or `None` if the transaction has already written to the partition.
-pub struct BeginTxnVerificationShardRequest {
-    pub key: TopicIdPartition,
-    pub producer: ProducerIdAndEpoch,
-    pub version: TransactionVersion,
-}
-
-impl ShardRequest for BeginTxnVerificationShardRequest {
-    type Response = Result<Option<VerificationGuard>, ErrorCode>;
-
-    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
-        let partition = shard.partition(&self.key);
-        let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower);
-        done.put(partition.and_then(|partition| {
-            let batch = BatchToVerify {
-                producer: self.producer.id,
-                epoch: self.producer.epoch,
-                sequence: NO_SEQUENCE,
-                has_own_epoch: self.version.bumps_epoch(),
-            };
-            partition.leader()?;
-            partition.with_log(|log| log.begin_verification(batch, clock::now_ms()))
-        }));
-    }
+/// Runs on the shard that owns the partition. Returns `None` if the transaction has already written to it.
+pub fn begin_verification(
+    shard: &Shard,
+    key: TopicIdPartition,
+    batch: BatchToVerify,
+) -> Result<Option<VerificationGuard>, ErrorCode> {
+    let led = shard.partition(&key).filter(|it| it.leader().is_ok());
+    let partition = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
+    partition.with_log(|log| log.begin_verification(batch, clock::now_ms()))
 }

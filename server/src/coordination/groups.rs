@@ -5,9 +5,10 @@ use std::rc::Rc;
 use broker::partition::Partition;
 use broker::partition::result_collector::ResultCollector;
 use broker::shard::coordinator_partition::partition_of;
+use broker::shard::messaging::Task;
 use broker::shard::{STEPS_MAX, Shard};
 use broker::transaction::ProduceTransaction;
-use broker::transactional_append::BeginTxnVerificationShardRequest;
+use broker::transactional_append::begin_verification;
 pub use coordinator::group::GroupCoordinator;
 use coordinator::group::consumer::{self, Assignor};
 use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
@@ -150,12 +151,13 @@ async fn verified_origin(
     if !transaction.needs_coordinator(shard) {
         return Ok(AppendOrigin::Coordinator);
     }
-    let (producer, version) = (transaction.producer, transaction.version);
-    let begin = BeginTxnVerificationShardRequest {
-        key,
-        producer,
-        version,
+    let batch = engine::BatchToVerify {
+        producer: transaction.producer.id,
+        epoch: transaction.producer.epoch,
+        sequence: -1, // Batches of coordinators have none.
+        has_own_epoch: transaction.version.bumps_epoch(),
     };
+    let begin = Task(async move |there: Rc<Shard>| begin_verification(&there, key, batch));
     let guard = shard.send_request(shard.owner(&key), begin).await?;
     if guard.is_some() {
         let offsets = TxnTopicPartition {

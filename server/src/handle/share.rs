@@ -116,7 +116,7 @@ impl Call<'_> {
                 other => scatter.add_result(other.map(drop).map_err(Refusal::from)),
             }
         }
-        let pending = scatter.send_requests(self.shard, |partitions| Acknowledge {
+        let pending = scatter.gather(self.shard, |partitions| Acknowledge {
             session: session.clone(),
             settings,
             partitions,
@@ -124,7 +124,7 @@ impl Call<'_> {
         if epoch == FINAL_EPOCH {
             close_sessions(self.shard, |it, _| Arc::ptr_eq(it, session));
         }
-        let results = pending.results().await;
+        let results = pending.await;
         if let Some(refusal) = results.iter().find_map(|it| it.as_ref().err()) {
             self.log_refusal(&session.group, "the acknowledgements", refusal);
         }

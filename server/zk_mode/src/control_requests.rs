@@ -23,7 +23,7 @@ use std::sync::Arc;
 use broker::shard::Shard;
 use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::services::OptionalService;
-use broker::shard::task_queue::SerialTaskQueue;
+use broker::shard::task_lock::TaskLock;
 use cluster::metadata::publish::publish;
 use controller::zk_broker::{
     ControlRequestEpochFence, ControlRequestEpochs, PartitionToStop, ReceivedLeaderAndIsrTopic,
@@ -45,7 +45,7 @@ use hosted_topics::HostedTopics;
 
 /// Serves the controller's requests one at a time, on the metadata shard.
 pub struct ControlRequestQueue {
-    queue: Rc<SerialTaskQueue>,
+    queue: TaskLock,
     fence: RefCell<ControlRequestEpochFence>,
     topics: HostedTopics,
     image: Arc<LiveMetadataImage>,
@@ -139,7 +139,7 @@ impl ControlRequestQueue {
         verifier: Arc<WrongOrStaleZkDetector>,
     ) -> ControlRequestQueue {
         ControlRequestQueue {
-            queue: Rc::default(),
+            queue: TaskLock::default(),
             fence: RefCell::new(fence),
             topics: HostedTopics::default(),
             image,
@@ -175,8 +175,9 @@ impl ControlRequestQueue {
         serve: impl AsyncFnOnce(&ControlRequestQueue, Rc<Shard>) -> A + 'static,
     ) {
         let of_task = shard.clone();
-        ControlRequestQueue::of(shard).queue.add(async move {
+        ring::spawn(async move {
             let queue = ControlRequestQueue::of(&of_task);
+            let _turn = queue.queue.lock().await;
             done.put(serve(queue, of_task.clone()).await);
         });
     }

@@ -4,7 +4,7 @@
 //! Invariant: the converted records of a partition are no larger than the client's limit, or than
 //! the first batch.
 
-use bytes::Bytes;
+use bytes::Buf;
 use protocol::batch::{BatchError, BatchView};
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
@@ -29,41 +29,27 @@ pub struct Target {
     pub from: Offset,
 }
 
-#[derive(Default)]
-struct Chunk {
-    set: Vec<u8>,
-    /// The number of bytes read from the log; 0 if the chunk has no complete batch.
-    bytes_read: usize,
-    /// The size of the first batch after conversion.
-    first_bytes: usize,
-    /// The number of records that were converted.
-    records: u64,
-    /// The error that ended the conversion.
-    stopped_by: Option<ErrorCode>,
-}
-
 /// Converts a slice of the log to an old format. The result is no longer than the slice or its
 /// first batch. It is returned with the number of converted records.
 pub async fn convert(slice: RecordSlice, target: Target) -> Result<(Vec<u8>, u64), ErrorCode> {
-    let (mut set, mut records) = (Vec::new(), 0);
-    let mut at = 0;
+    let (mut set, mut records, mut at) = (Vec::new(), 0, 0);
     let mut bytes_max = slice.len() as usize;
     while at < slice.len() && set.len() < bytes_max {
-        let mut converted = next(&slice, at, target, CHUNK_BYTES).await?;
-        if converted.bytes_read == 0 && converted.stopped_by.is_none() {
-            converted = next(&slice, at, target, slice.len()).await?;
+        let mut batches = next(&slice, at, target, CHUNK_BYTES).await?;
+        if batches.is_empty() {
+            batches = next(&slice, at, target, slice.len()).await?;
         }
-        if set.is_empty() {
-            bytes_max = bytes_max.max(converted.first_bytes);
+        for batch in batches.iter().flatten() {
+            if set.is_empty() {
+                bytes_max = bytes_max.max(batch.set.len());
+            }
+            set.extend_from_slice(&batch.set);
+            (records, at) = (records + batch.records, at + batch.bytes_read as u32);
         }
-        set.append(&mut converted.set);
-        records += converted.records;
-        at += converted.bytes_read as u32;
-        match converted.stopped_by {
-            Some(error) if set.is_empty() => return Err(error),
-            Some(_) => break,
-            None if converted.bytes_read == 0 => break,
-            None => {}
+        match batches.last() {
+            Some(Ok(_)) => {}
+            Some(Err(error)) if set.is_empty() => return Err(*error),
+            Some(Err(_)) | None => break,
         }
     }
     set.truncate(bytes_max);
@@ -73,39 +59,23 @@ pub async fn convert(slice: RecordSlice, target: Target) -> Result<(Vec<u8>, u64
     Ok((set, records))
 }
 
-/// Converts the complete batches in the next `bytes_max` bytes.
+/// Converts the complete batches in the next `bytes_max` bytes, up to the first that fails.
 async fn next(
     slice: &RecordSlice,
     at: u32,
     target: Target,
     bytes_max: u32,
-) -> Result<Chunk, ErrorCode> {
+) -> Result<Vec<Result<Batch, ErrorCode>>, ErrorCode> {
     let mut chunk = slice.clone();
     chunk.narrow(at..at + (slice.len() - at).min(bytes_max));
     let bytes = chunk.into_bytes().await;
-    let bytes = bytes.map_err(|error| kafka_error::of_io(&error))?;
-    Ok(ring::compute(move || convert_chunk(&bytes, target)).await)
-}
-
-fn convert_chunk(bytes: &Bytes, target: Target) -> Chunk {
-    let mut converted = Chunk::default();
-    while converted.bytes_read < bytes.len() {
-        let one = match convert_one(&bytes[converted.bytes_read..], target) {
-            Ok(Some(one)) => one,
-            Ok(None) => break,
-            Err(error) => {
-                converted.stopped_by = Some(error);
-                break;
-            }
-        };
-        if converted.set.is_empty() {
-            converted.first_bytes = one.set.len();
-        }
-        converted.set.extend_from_slice(&one.set);
-        converted.bytes_read += one.bytes_read;
-        converted.records += one.records;
-    }
-    converted
+    let mut rest = bytes.map_err(|error| kafka_error::of_io(&error))?;
+    let batches = std::iter::from_fn(move || {
+        let batch = convert_one(&rest, target).transpose()?;
+        rest.advance(batch.as_ref().map_or(rest.len(), |it| it.bytes_read));
+        Some(batch)
+    });
+    Ok(ring::compute(|| batches.collect()).await)
 }
 
 struct Batch {

@@ -1,5 +1,4 @@
-//! Advances the high watermark and completes the requests that waited for it: appends with acks=all, fetches
-//! and DeleteRecords.
+//! Advances the high watermark and completes the requests that waited for it: appends with acks=all, and fetches.
 //!
 //! The high watermark is the smallest log end of the in-sync replicas. It advances when the leader appends,
 //! when a follower fetches, and when the in-sync replicas change.
@@ -7,11 +6,9 @@
 use std::time::{Duration, Instant};
 
 use logging::rate_limit::LineLimit;
-use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use replication::{Leader, ReplicaRole};
 
-use super::delete_records::DelayedDeleteRecords;
 use super::{AppendOutcome, DelayedProduce, Partition, PartitionState};
 
 /// An unknown number of committed bytes: more than any fetch waits for.
@@ -20,12 +17,8 @@ pub(super) const UNKNOWN_BYTES: u64 = u64::MAX;
 /// A longer wait of an append with acks=1 is logged.
 const DOUBT_LOGGED_AFTER: Duration = Duration::from_secs(1);
 
-/// The results of delayed requests. They are delivered when the partition's state is no longer borrowed.
-#[derive(Default)]
-pub(super) struct Completed {
-    pub(super) appends: Vec<(DelayedProduce, AppendOutcome)>,
-    pub(super) deletions: Vec<(DelayedDeleteRecords, Result<Offset, ErrorCode>)>,
-}
+/// The outcomes of appends. They are delivered when the partition's state is no longer borrowed.
+pub(super) type Completed = Vec<(DelayedProduce, AppendOutcome)>;
 
 impl Partition {
     /// Changes the state, and then sends the responses that `change` has collected. Their receivers may use
@@ -36,12 +29,10 @@ impl Partition {
     ) -> T {
         let mut completed = self.log_writer.spare_completed.take();
         let result = change(&mut self.state.borrow_mut(), &mut completed);
-        for (wait, outcome) in completed.appends.drain(..) {
+        for (wait, outcome) in completed.drain(..) {
             wait.gather.put(wait.slot, outcome);
         }
-        for (wait, low_watermark) in completed.deletions.drain(..) {
-            wait.gather.put(wait.slot, low_watermark);
-        }
+        self.changed.notify();
         self.log_writer.spare_completed.set(completed);
         result
     }
@@ -62,7 +53,6 @@ impl Partition {
             if let Some(leader) = state.role.leader() {
                 state.fetches.on_replica_progress(leader);
             }
-            state.finish_deletions(completed);
         });
     }
 
@@ -70,12 +60,10 @@ impl Partition {
     pub fn expire(&self, now: Instant) {
         self.update(|state, completed| {
             state.appends.expire(now, completed);
-            let has_timed_out = !completed.appends.is_empty();
+            let has_timed_out = !completed.is_empty();
             if has_timed_out && let Some(leader) = state.role.leader() {
                 self.log_timeout(leader);
             }
-            let is_over = |wait: &DelayedDeleteRecords| wait.deadline <= now;
-            (state.deletions).fail(ErrorCode::RequestTimedOut, is_over, completed);
         });
     }
 
@@ -159,11 +147,6 @@ impl PartitionState {
     /// Rejects all waiting requests that only a leader can complete.
     pub(super) fn reject_waiting(&mut self, completed: &mut Completed) {
         self.appends.reject_uncommitted(completed);
-        self.reject_deletions_and_fetches(completed);
-    }
-
-    pub(super) fn reject_deletions_and_fetches(&mut self, completed: &mut Completed) {
-        (self.deletions).fail(ErrorCode::NotLeaderOrFollower, |_| true, completed);
         self.fetches.wake_all();
     }
 

@@ -113,10 +113,7 @@ impl Partition {
                     log_start = follower.log_start(fetched.log_start);
                 }
             });
-            if state.log.in_use().advance_log_start(log_start) {
-                state.assert_offset_order();
-                state.fetches.mark_changed();
-            }
+            state.advance_log_start(log_start);
         });
     }
 }

@@ -145,7 +145,7 @@ impl Partition {
         let large = std::iter::from_fn(next).find_map(|arrival| self.admit(arrival));
         if large.is_none() {
             self.state.borrow_mut().arriving.is_preparing = false;
-            self.task_ended.notify();
+            self.changed.notify();
         }
         large
     }

@@ -36,7 +36,6 @@ impl Partition {
             || state.moving
             || state.arriving.is_paused()
             || !state.cleaner.is_idle()
-            || !state.deletions.is_empty()
             || (state.role.leader()).is_some_and(|it| it.isr_change().is_some())
     }
 
@@ -56,7 +55,7 @@ impl Partition {
             topic: self.topic.clone(),
             key: self.key,
             restoration: self.restoration.clone(),
-            log: state.log.hand_over(),
+            log: std::mem::take(&mut state.log),
             role,
             status: state.status,
         })

@@ -68,7 +68,7 @@ impl Partition {
         };
         state.cleaner = Cleaner::Idle;
         drop(state);
-        self.task_ended.notify();
+        self.changed.notify();
         result
     }
 

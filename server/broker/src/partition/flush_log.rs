@@ -10,6 +10,7 @@ use engine::append::AppendError;
 use engine::{LogFlushScope, PlannedLogFlush};
 use ring::event::first_of;
 
+use super::stalled_disk::Kind;
 use super::task_states::Flusher;
 use super::{Partition, PartitionState};
 use crate::partition::unflushed_writes::UnflushedWrite;
@@ -33,9 +34,12 @@ impl Partition {
     async fn flush_all_due(self: Rc<Self>) {
         while let Some(flush) = self.next_flush() {
             let began = ring::timer::latest();
-            let watched = self.watch_flush(flush.disk());
-            let flushed = flush.run().await;
-            drop(watched);
+            let is_awaited = !self.state.borrow().unflushed.is_empty();
+            let (disk, flushed) = (flush.disk(), flush.run());
+            let flushed = match is_awaited {
+                true => self.watch_disk(Kind::Flush, disk, flushed).await,
+                false => flushed.await,
+            };
             node::metrics::record_flush(ring::timer::latest().saturating_duration_since(began));
             let flushed = self.state.borrow_mut().log.in_use().finish_flush(flushed);
             let mut completed = 0;
@@ -55,7 +59,7 @@ impl Partition {
             self.complete_write(finished, &offline);
         }
         self.state.borrow_mut().flusher = Flusher::Idle;
-        self.task_ended.notify();
+        self.changed.notify();
     }
 
     /// Waits for more appends to share the next flush, since its cost does not depend on their number.

@@ -7,106 +7,61 @@ use engine::config::LogConfig;
 use engine::log::Log;
 use protocol::ids::Offset;
 
+#[derive(Default)]
 pub(super) struct PartitionLogHolder {
-    place: LogOwnership,
+    /// `None` while it is lent, and after the partition is closed.
+    pub(super) on_shard: Option<Log>,
+    /// It is being truncated on another thread.
+    pub(super) is_lent: bool,
+    /// A lent log gets it when it is back.
+    next_config: Option<Arc<LogConfig>>,
     /// The smallest log end offset since a move between directories last checked.
     pub(super) truncated_to: Option<Offset>,
     /// Responses may still be sent from the log's files below this offset.
     pub(super) sent_below: Offset,
 }
 
-#[expect(
-    clippy::large_enum_variant,
-    reason = "the log is nearly always on the shard"
-)]
-enum LogOwnership {
-    OnShard(Log),
-    /// It is being truncated on another thread, and gets this configuration when it is back.
-    Lent(Option<Arc<LogConfig>>),
-    Retired,
-}
-
 impl PartitionLogHolder {
     pub(super) fn new(log: Log) -> PartitionLogHolder {
         PartitionLogHolder {
-            place: LogOwnership::OnShard(log),
-            truncated_to: None,
-            sent_below: Offset::ZERO,
+            on_shard: Some(log),
+            ..Default::default()
         }
     }
 
-    /// The log, if it is on the shard.
     pub(super) fn get(&self) -> Option<&Log> {
-        match &self.place {
-            LogOwnership::OnShard(log) => Some(log),
-            LogOwnership::Lent(_) | LogOwnership::Retired => None,
-        }
-    }
-
-    pub(super) fn get_mut(&mut self) -> Option<&mut Log> {
-        match &mut self.place {
-            LogOwnership::OnShard(log) => Some(log),
-            LogOwnership::Lent(_) | LogOwnership::Retired => None,
-        }
+        self.on_shard.as_ref()
     }
 
     /// The log, for the writer, the flusher or the cleaner.
     pub(super) fn in_use(&mut self) -> &mut Log {
-        self.get_mut()
-            .expect("a log is not taken while it is written or flushed")
+        (self.on_shard.as_mut()).expect("a log is not taken while it is written or flushed")
     }
 
     pub(super) fn set_config(&mut self, config: Arc<LogConfig>) {
-        match &mut self.place {
-            LogOwnership::OnShard(log) => log.set_config(config),
-            LogOwnership::Lent(changed) => *changed = Some(config),
-            LogOwnership::Retired => {}
+        match &mut self.on_shard {
+            Some(log) => log.set_config(config),
+            None => self.next_config = Some(config),
         }
     }
 
     /// Takes the log for a truncation, until [`PartitionLogHolder::take_back`].
     pub(super) fn lend(&mut self) -> Option<Log> {
-        self.take(LogOwnership::Lent(None))
+        self.on_shard.take().inspect(|_| self.is_lent = true)
     }
 
     /// The log is truncated. Responses that are still being sent end at `sent_below`.
     pub(super) fn take_back(&mut self, mut log: Log, sent_below: Offset) {
-        if let LogOwnership::Lent(Some(config)) = &self.place {
-            log.set_config(config.clone());
+        if let Some(config) = self.next_config.take() {
+            log.set_config(config);
         }
         let end = log.log_end_offset();
         self.truncated_to = Some(self.truncated_to.map_or(end, |earlier| earlier.min(end)));
-        self.sent_below = sent_below;
-        self.place = LogOwnership::OnShard(log);
-    }
-
-    /// Takes the log permanently, when the partition is closed.
-    pub(super) fn retire(&mut self) -> Option<Log> {
-        self.take(LogOwnership::Retired)
-    }
-
-    /// Takes the log with its offsets, for another shard.
-    pub(super) fn hand_over(&mut self) -> PartitionLogHolder {
-        let place = std::mem::replace(&mut self.place, LogOwnership::Retired);
-        PartitionLogHolder { place, ..*self }
+        (self.on_shard, self.is_lent, self.sent_below) = (Some(log), false, sent_below);
     }
 
     /// Records below `end` may be in a response that is being sent.
     pub(super) fn on_sent(&mut self, end: Offset) {
         self.sent_below = self.sent_below.max(end);
-    }
-
-    pub(super) fn is_lent(&self) -> bool {
-        matches!(self.place, LogOwnership::Lent(_))
-    }
-
-    fn take(&mut self, next: LogOwnership) -> Option<Log> {
-        match std::mem::replace(&mut self.place, next) {
-            LogOwnership::OnShard(log) => Some(log),
-            absent => {
-                self.place = absent;
-                None
-            }
-        }
     }
 }

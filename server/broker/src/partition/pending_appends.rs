@@ -55,9 +55,7 @@ impl UncommittedAppend {
             ..self.outcome
         };
         let waited = ring::timer::now().saturating_duration_since(self.written_at);
-        completed
-            .appends
-            .push((self.wait, outcome.after_remote_wait(waited)));
+        completed.push((self.wait, outcome.after_remote_wait(waited)));
     }
 }
 
@@ -111,7 +109,7 @@ impl PendingAppends {
         }
         let appended = match result {
             Ok(appended) => appended,
-            Err(failed) => return completed.appends.push((wait, failed)),
+            Err(failed) => return completed.push((wait, failed)),
         };
         let outcome = AppendOutcome {
             error: ErrorCode::None,
@@ -122,7 +120,7 @@ impl PendingAppends {
             remote_time_us: 0,
         };
         match (wait.acks, leader) {
-            (Acks::None | Acks::Leader, _) => completed.appends.push((wait, outcome)),
+            (Acks::None | Acks::Leader, _) => completed.push((wait, outcome)),
             (Acks::All | Acks::LeaderInDoubt, None) if self.rejected_by.is_none() => {
                 reject(wait, completed)
             }
@@ -241,5 +239,5 @@ impl PendingAppends {
 
 fn reject(wait: DelayedProduce, completed: &mut Completed) {
     let rejected = AppendOutcome::rejected(ErrorCode::NotLeaderOrFollower);
-    completed.appends.push((wait, rejected));
+    completed.push((wait, rejected));
 }

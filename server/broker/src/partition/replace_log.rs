@@ -87,6 +87,6 @@ impl Drop for FilesGuard {
             partition.write_queued();
             partition.start_flushing();
         }
-        partition.task_ended.notify();
+        partition.changed.notify();
     }
 }

@@ -36,7 +36,7 @@ impl Partition {
             Err(error) => self.warn("check", &error),
         }
         self.state.borrow_mut().cleaner = Cleaner::Idle;
-        self.task_ended.notify();
+        self.changed.notify();
     }
 
     async fn drop_segments(

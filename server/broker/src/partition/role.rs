@@ -99,7 +99,7 @@ impl Partition {
     ///
     /// Returns when no write of the former role is under way.
     pub async fn follow_metadata(self: &Rc<Self>, me: BrokerId, metadata: &PartitionImage) {
-        self.wait_until(|state| !state.log.is_lent()).await;
+        self.wait_until(|state| !state.log.is_lent).await;
         let epoch = self.state.borrow().role.epoch();
         if metadata.leader_epoch < epoch {
             return;
@@ -138,7 +138,7 @@ impl Partition {
     /// Returns when that write has ended.
     pub async fn decline_leadership(&self, taking: impl Future<Output = ()>) {
         self.state.borrow_mut().disk_waits.declines_leadership = true;
-        self.task_ended.notify();
+        self.changed.notify();
         taking.await;
         self.state.borrow_mut().disk_waits.declines_leadership = false;
         self.wait_for_writes().await;
@@ -187,7 +187,7 @@ impl Partition {
         self.wait_until(|state| !state.is_writing() && state.cleaner.is_idle())
             .await;
         self.update(|state, completed| {
-            let log = state.log.retire()?;
+            let log = state.log.on_shard.take()?;
             state.role.retire();
             state.reject_waiting(completed);
             Some((log, state.role.high_watermark()))
@@ -200,7 +200,7 @@ impl PartitionState {
         if metadata.leader_epoch <= self.role.epoch() {
             return; // A later role was taken while it waited for the writes.
         }
-        let Some(log) = self.log.get_mut() else {
+        let Some(log) = &mut self.log.on_shard else {
             return; // Given up while it waited for the writes.
         };
         if metadata.leader == Some(me) {
@@ -228,7 +228,7 @@ impl PartitionState {
         match self.role.leader() {
             None if has_led && metadata.leader.is_some() => {
                 self.appends.wait_for_new_leader();
-                self.reject_deletions_and_fetches(completed);
+                self.fetches.wake_all();
             }
             None => self.reject_waiting(completed),
             // The waiting fetches are of the old epoch.

@@ -50,39 +50,19 @@ pub(super) enum Kind {
     Flush,
 }
 
-/// A write or flush in progress.
-#[must_use]
-pub(super) struct DiskWait<'a> {
-    partition: &'a Partition,
-    kind: Kind,
-    _pending: ring::PendingWrite,
-}
-
-impl Drop for DiskWait<'_> {
-    fn drop(&mut self) {
-        self.partition.end_disk_wait(self.kind);
-    }
-}
-
 impl Partition {
-    /// Counts a write or a truncation until the result is dropped.
-    pub(super) fn watch_write(&self, disk: MountedFileSystem) -> DiskWait<'_> {
-        self.watch_disk(Kind::Write, disk)
-    }
-
-    /// The same for a flush, if appends wait for it.
-    pub(super) fn watch_flush(&self, disk: MountedFileSystem) -> Option<DiskWait<'_>> {
-        let is_awaited = !self.state.borrow().unflushed.is_empty();
-        is_awaited.then(|| self.watch_disk(Kind::Flush, disk))
-    }
-
-    fn watch_disk(&self, kind: Kind, disk: MountedFileSystem) -> DiskWait<'_> {
+    /// Counts an operation while it runs.
+    pub(super) async fn watch_disk<T>(
+        &self,
+        kind: Kind,
+        disk: MountedFileSystem,
+        operation: impl Future<Output = T>,
+    ) -> T {
         self.begin_disk_wait(kind, disk);
-        DiskWait {
-            partition: self,
-            kind,
-            _pending: disk.begin_write(ring::timer::now()),
-        }
+        let _pending = disk.begin_write(ring::timer::now());
+        let result = operation.await;
+        self.end_disk_wait(kind);
+        result
     }
 
     /// The caller counts the operation for its disk.

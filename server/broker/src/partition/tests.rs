@@ -29,7 +29,6 @@ use replication::ValidatedFollowerFetch;
 use ring::LowPriorityThreadPool;
 use ring::event::LocalNotify;
 
-use crate::partition::delete_records::DelayedDeleteRecords;
 use crate::partition::fetch_watcher::FetchWatcher;
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Acks, AppendOutcome, DelayedProduce, OpenPartitionArgs, Partition};
@@ -252,28 +251,27 @@ fn deleted_records_are_reported_once_every_replica_deleted_them() {
             append(&partition, Acks::Leader).error().await;
         }
         fetched_by_other(&partition, 0, 3);
-        let low_watermarks = Rc::new(RefCell::new(Vec::new()));
-        let delete = |before| {
-            let low_watermarks = low_watermarks.clone();
-            let wait = DelayedDeleteRecords {
-                deadline: ring::timer::now() + Duration::from_secs(60),
-                gather: ResultCollector::new(1, move |low| low_watermarks.borrow_mut().extend(low)),
-                slot: 0,
-            };
-            partition.delete_records(Offset(before), wait);
+        let delete = async |before| {
+            let before = partition.delete_records(Offset(before)).unwrap();
+            let (partition, (done, mut result)) = (partition.clone(), ring::event::oneshot());
+            ring::spawn(async move { done.send(partition.wait_for_deletion(before).await) });
+            ring::yield_to_end_of_turn().await;
+            assert!(
+                ring::timer::timeout(Duration::ZERO, &mut result)
+                    .await
+                    .is_err()
+            );
+            (before, result)
         };
-        delete(2);
-        assert!(low_watermarks.borrow().is_empty());
+        let (before, result) = delete(2).await;
         fetched_by_other(&partition, 2, 3);
-        delete(-1);
+        assert_eq!((before, result.await), (Offset(2), Some(Ok(Offset(2)))));
+        let (before, result) = delete(-1).await;
         let other_leads = metadata(4, OTHER, &[ME, OTHER]);
         partition.follow_metadata(ME, &other_leads).await;
-        delete(3);
         let rejected = Err(ErrorCode::NotLeaderOrFollower);
-        assert_eq!(
-            *low_watermarks.borrow(),
-            [Ok(Offset(2)), rejected, rejected]
-        );
+        assert_eq!((before, result.await), (Offset(3), Some(rejected)));
+        assert_eq!(partition.delete_records(Offset(3)), rejected);
     });
 }
 

@@ -13,6 +13,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 use replication::ReplicaRole;
 
+use super::stalled_disk::Kind;
 use super::{Partition, PartitionState};
 
 /// What is removed.
@@ -78,10 +79,12 @@ impl Partition {
         disk: ring::MountedFileSystem,
         truncate: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        let _watched = self.watch_write(disk);
-        // Retention may still be renaming files of this log.
-        disk.offload(ring::DiskCallKind::Change, || ()).await;
-        disk.offload(ring::DiskCallKind::Truncation, truncate).await
+        let truncated = async {
+            // Retention may still be renaming files of this log.
+            disk.offload(ring::DiskCallKind::Change, || ()).await;
+            disk.offload(ring::DiskCallKind::Truncation, truncate).await
+        };
+        self.watch_disk(Kind::Write, disk, truncated).await
     }
 
     pub(super) fn remove_truncated(

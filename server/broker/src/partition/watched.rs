@@ -20,7 +20,7 @@ pub fn all() -> Vec<TopicIdPartition> {
 }
 
 impl Partition {
-    /// Called when a write, a flush or a deletion begins. All other deadlines follow from one of these.
+    /// Called when a write or a flush begins. All other deadlines follow from one of these.
     pub(super) fn watch_deadlines(&self) {
         let add = || Watch(WATCHED.with_borrow_mut(|all| all.insert(self.key)));
         self.watch.borrow_mut().get_or_insert_with(add);
@@ -29,9 +29,7 @@ impl Partition {
     /// Includes the partition in the next check only if anything waits, or if its writes fail.
     pub fn watch_if_waiting(&self) {
         let state = self.state.borrow();
-        let is_idle = state.appends.is_empty()
-            && state.deletions.is_empty()
-            && state.status.write_failures.is_none();
+        let is_idle = state.appends.is_empty() && state.status.write_failures.is_none();
         match is_idle && !self.waits_for_disk() {
             true => drop(self.watch.take()),
             false => self.watch_deadlines(),

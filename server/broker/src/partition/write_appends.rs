@@ -10,6 +10,7 @@ use engine::{LogFlushScope, LogWriteResult, PlannedLogWrite};
 use protocol::ids::TimestampMs;
 
 use super::Partition;
+use super::stalled_disk::Kind;
 use super::task_states::Writer;
 use crate::partition::unflushed_writes::UnflushedWrite;
 
@@ -19,7 +20,7 @@ impl Partition {
         let state = &mut *self.state.borrow_mut();
         if !state.release_wanted && !state.log.in_use().has_queued() {
             state.writer.end();
-            return self.task_ended.notify();
+            return self.changed.notify();
         }
         if state.role.leader().is_some_and(|it| it.isr().len() == 1) {
             state.fetches.expect_commit();
@@ -52,16 +53,14 @@ impl Partition {
             }
         }
         state.writer.end();
-        self.task_ended.notify();
+        self.changed.notify();
         None
     }
 
     /// Runs a write in the caller's task.
     pub(super) async fn run_write(self: &Rc<Self>, write: PlannedLogWrite) {
-        let watched = self.watch_write(write.disk());
-        let written = write.run().await;
-        drop(watched);
-        self.finish_write(written);
+        let written = self.watch_disk(Kind::Write, write.disk(), write.run());
+        self.finish_write(written.await);
     }
 
     /// Completes the appends of a write, and continues with those that were queued meanwhile.

@@ -4,20 +4,21 @@
 //! failed partition does not stop the others (KIP-461).
 
 use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use controller::zk_broker::wire_topic_id;
 use node::TopicIdPartition;
 use node::state::integer_hash_map::{TrustedKeyHashBuilder, TrustedKeyMap};
 use protocol::error::ErrorCode;
-use protocol::ids::BrokerId;
+use protocol::ids::{BrokerId, Uuid};
 use replication::fetch_session::FetchSessionHandler;
 use ring::event::{First, LocalNotify, first_of};
 
 use super::fetch_rate::FetchRate;
 use super::fetch_state::{Activity, FollowedPartition};
-use super::topic_id_mapping::TopicNames;
 use crate::outbound::backoff::RetryBackoff;
 use crate::outbound::connection::{BrokerConnection, CONNECT_TIMEOUT, OutboundError};
 use crate::outbound::endpoint::endpoint_of;
@@ -40,11 +41,12 @@ pub(super) struct ReplicaFetcher {
     pub(super) backoff: Duration,
     pub(super) replicas: RefCell<TrustedKeyMap<TopicIdPartition, Rc<FollowedPartition>>>,
     pub(super) session: RefCell<FetchSessionHandler<TopicIdPartition, TrustedKeyHashBuilder>>,
-    pub(super) topics: RefCell<TopicNames>,
+    /// The topics of a session that has their names.
+    pub(super) topic_ids: RefCell<HashMap<Arc<str>, Uuid>>,
     /// Whether the session has the names of topics, not their ids.
     pub(super) is_session_by_name: Cell<bool>,
-    /// The session has a topic that is no longer replicated, and whose name is forgotten.
-    pub(super) has_unnamed_topic: Cell<bool>,
+    /// Partitions were removed since the last request.
+    pub(super) has_removed: Cell<bool>,
     paused: RefCell<Vec<Rc<FollowedPartition>>>,
     pub(super) out_of_range: RefCell<Vec<Rc<FollowedPartition>>>,
     pub(super) tiered: RefCell<Vec<Rc<FollowedPartition>>>,
@@ -89,9 +91,9 @@ impl ReplicaFetcher {
             backoff,
             replicas: RefCell::default(),
             session: RefCell::default(),
-            topics: RefCell::default(),
+            topic_ids: RefCell::default(),
             is_session_by_name: Cell::new(false),
-            has_unnamed_topic: Cell::new(false),
+            has_removed: Cell::new(false),
             paused: RefCell::default(),
             out_of_range: RefCell::default(),
             tiered: RefCell::default(),
@@ -111,12 +113,8 @@ impl ReplicaFetcher {
         if wire_topic_id(key.topic_id).is_zero() {
             self.has_topics_without_id.set(true);
         }
-        let topic = partition.topic.clone();
         let replica = FollowedPartition::new(partition, Rc::downgrade(self));
-        let known = self.replicas.borrow_mut().insert(key, replica.clone());
-        if known.is_none() {
-            self.topics.borrow_mut().add(&topic, key.topic_id);
-        }
+        self.replicas.borrow_mut().insert(key, replica.clone());
         let delay_end = replica.partition.fetch_delay_end();
         let first = delay_end.map_or(Activity::Fetching, Activity::Paused);
         self.begin(&replica, first);
@@ -126,11 +124,8 @@ impl ReplicaFetcher {
     }
 
     pub(super) fn remove(&self, key: &TopicIdPartition) {
-        if self.replicas.borrow_mut().remove(key).is_some()
-            && self.topics.borrow_mut().remove(key.topic_id)
-        {
-            self.has_unnamed_topic.set(true);
-        }
+        self.replicas.borrow_mut().remove(key);
+        self.has_removed.set(true);
         self.session.borrow_mut().exclude(*key);
     }
 
@@ -146,7 +141,6 @@ impl ReplicaFetcher {
             let Err(error) = self.replicate(&shard, &mut retry).await else {
                 continue;
             };
-            self.session.borrow_mut().on_failure(None);
             let pause = retry.on_failure(self.backoff);
             if retry.is_first_failure() && !shard.is_stopping() {
                 tracing::warn!(
@@ -173,9 +167,8 @@ impl ReplicaFetcher {
         let connection =
             BrokerConnection::open(listeners, &endpoint, client_id, CONNECT_TIMEOUT).await?;
         let mut has_responded = false;
-        if self.needs_new_connection.take() {
-            self.session.borrow_mut().on_failure(None);
-        }
+        self.needs_new_connection.set(false);
+        self.session.borrow_mut().on_failure(None);
         while !self.replicas.borrow().is_empty() && !self.needs_new_connection.get() {
             self.end_pauses();
             self.find_ranges(shard, &connection).await?;
@@ -199,10 +192,7 @@ impl ReplicaFetcher {
                     return Err(FetchError::NoResponse);
                 }
                 First::A(fetched) => fetched?,
-                First::B(()) => {
-                    self.session.borrow_mut().on_failure(None);
-                    return Ok(());
-                }
+                First::B(()) => return Ok(()),
             }
             has_responded = true;
             self.rate.borrow_mut().record(ring::timer::now());

@@ -1,6 +1,5 @@
 //! Builds and sends a follower's Fetch request for the partitions of its session.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -62,16 +61,15 @@ impl ReplicaFetcher {
         }
     }
 
-    /// The next request of the session. One with names cannot continue one with ids, and cannot remove a topic
-    /// whose name is forgotten: then a new session begins.
+    /// The next request of the session. One with names cannot continue one with ids, and cannot name a partition
+    /// that is no longer replicated: then a new session begins.
     fn next_in_session(&self, version: i16) -> SessionFields<TopicIdPartition> {
         let is_by_name = version < BY_ID_SINCE;
-        let has_unnamed_topic = self.has_unnamed_topic.take();
+        let has_removed = self.has_removed.take();
         let mut session = self.session.borrow_mut();
-        if self.is_session_by_name.replace(is_by_name) != is_by_name
-            || is_by_name && has_unnamed_topic
-        {
+        if self.is_session_by_name.replace(is_by_name) != is_by_name || is_by_name && has_removed {
             session.on_failure(None);
+            self.topic_ids.take();
         }
         session.next_request()
     }
@@ -97,13 +95,14 @@ impl ReplicaFetcher {
             true => Duration::ZERO,
             false => self.wait_max(settings.fetch_wait_max),
         };
-        let names = self.topics.borrow();
-        let name_of = |topic_id| -> Cow<'static, str> {
-            match names.name_of(topic_id) {
-                Some(name) if version < BY_ID_SINCE => name.to_string().into(),
-                _ => Cow::Borrowed(""),
-            }
-        };
+        let mut names = BTreeMap::new();
+        if version < BY_ID_SINCE {
+            let (replicas, mut ids) = (self.replicas.borrow(), self.topic_ids.borrow_mut());
+            let keys = session.named.iter().chain(&session.forgotten);
+            names.extend(keys.map(|key| (key.topic_id, replicas[key].partition.topic.clone())));
+            ids.extend(names.iter().map(|(id, name)| (name.clone(), *id)));
+        }
+        let name_of = |id| names.get(&id).map_or("".into(), |it| it.to_string().into());
         let topic = |(topic_id, partitions)| FetchTopic {
             topic: name_of(topic_id),
             topic_id,

@@ -30,10 +30,7 @@ impl ReplicaFetcher {
         response: FetchResponse<'_>,
     ) {
         for topic in response.responses {
-            let named = match topic.topic_id.is_zero() {
-                true => self.topics.borrow().id_of(&topic.topic),
-                false => None,
-            };
+            let named = self.topic_ids.borrow().get(&*topic.topic).copied();
             let topic_id = named.unwrap_or(topic.topic_id);
             for data in topic.partitions {
                 let key = TopicIdPartition::new(topic_id, PartitionIndex(data.partition_index));

@@ -4,13 +4,13 @@
 //! there is no other permit, the next one is granted regardless of the memory limit, so that one request
 //! always makes progress.
 
-use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ring::buffer::{MemoryCharge, pool};
+
+use super::task_lock::TaskLock;
 
 /// Smaller requests need no permit.
 pub const LARGE_REQUEST_BYTES: usize = 256 * 1024;
@@ -23,8 +23,7 @@ const LOGGED_AFTER: Duration = Duration::from_secs(5);
 /// The queue of large requests on one shard.
 #[derive(Default)]
 pub struct MemoryQueue {
-    waiting: RefCell<VecDeque<u64>>,
-    next: Cell<u64>,
+    waiting: TaskLock,
     /// Has one more reference for each permit. Responses may be dropped on another thread.
     held: Arc<()>,
     /// Has a second reference while a connection holds the priority permit.
@@ -46,14 +45,10 @@ pub struct MemoryPermit {
 impl MemoryQueue {
     /// Waits for a permit of `bytes`.
     pub async fn admit(&self, bytes: usize) -> MemoryPermit {
-        let number = self.next.replace(self.next.get() + 1);
-        self.waiting.borrow_mut().push_back(number);
-        let _entry = QueueEntry {
-            queue: self,
-            number,
-        };
         let mut wait = MemoryWait::begin();
-        while !self.may_begin(number, bytes) {
+        let _turn = self.waiting.lock().await;
+        let fits = || pool().in_use_bytes() + bytes <= pool().limit_bytes();
+        while !fits() && Arc::strong_count(&self.held) > 1 {
             wait.log_if_long();
             ring::timer::sleep(MEMORY_CHECK_INTERVAL).await;
         }
@@ -65,7 +60,7 @@ impl MemoryQueue {
 
     /// Whether requests wait for a permit.
     pub fn has_waiting(&self) -> bool {
-        !self.waiting.borrow().is_empty()
+        self.waiting.task_count() > 0
     }
 
     /// Returns the priority permit, unless a connection holds it.
@@ -74,12 +69,6 @@ impl MemoryQueue {
         is_free.then(|| ExceedPermit {
             _priority: self.priority.clone(),
         })
-    }
-
-    fn may_begin(&self, number: u64, bytes: usize) -> bool {
-        let is_only_one = Arc::strong_count(&self.held) == 1;
-        let fits = pool().in_use_bytes() + bytes <= pool().limit_bytes();
-        self.waiting.borrow().front() == Some(&number) && (fits || is_only_one)
     }
 }
 
@@ -99,19 +88,6 @@ impl MemoryWait {
                  it, or look for clients that send or read large messages slowly"
             );
         }
-    }
-}
-
-/// A position in the queue, released on drop.
-struct QueueEntry<'a> {
-    queue: &'a MemoryQueue,
-    number: u64,
-}
-
-impl Drop for QueueEntry<'_> {
-    fn drop(&mut self) {
-        let mut waiting = self.queue.waiting.borrow_mut();
-        waiting.retain(|number| *number != self.number);
     }
 }
 

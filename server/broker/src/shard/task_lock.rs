@@ -55,3 +55,32 @@ impl Drop for TaskLockGuard<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::rc::Rc;
+
+    use super::*;
+
+    #[test]
+    fn tasks_run_one_after_another_in_the_order_of_their_start() {
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
+        let log = Rc::new(RefCell::new(Vec::new()));
+        runtime.block_on(async {
+            let lock = Rc::new(TaskLock::default());
+            for n in 0..3 {
+                let (lock, log) = (lock.clone(), log.clone());
+                ring::spawn(async move {
+                    let _turn = lock.lock().await;
+                    log.borrow_mut().push((n, "begins"));
+                    ring::yield_now().await;
+                    log.borrow_mut().push((n, "ends"));
+                });
+            }
+            ring::yield_now().await;
+            drop(lock.lock().await);
+        });
+        let expected: Vec<_> = (0..3).flat_map(|n| [(n, "begins"), (n, "ends")]).collect();
+        assert_eq!(log.take(), expected);
+    }
+}

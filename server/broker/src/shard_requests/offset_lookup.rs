@@ -1,15 +1,14 @@
-//! Finds offsets by timestamp (ListOffsets) and the ends of leader epochs (OffsetForLeaderEpoch) on
-//! the shard that owns the partitions.
+//! Finds offsets by timestamp (ListOffsets) on the shard that owns the partitions.
 
 use std::rc::Rc;
 
 use engine::log::Log;
-use engine::{LeaderEpochEnd, ListOffsetsQuery, TimestampAndOffset};
+use engine::{ListOffsetsQuery, TimestampAndOffset};
 use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
-use ring::event::{OneshotReceiver, oneshot};
 
+use crate::partition::result_collector::ResultCollector;
 use crate::shard::Shard;
 use crate::shard::messaging::{Responder, ShardRequest};
 use crate::shard_requests::fetch_records::FetchIsolation;
@@ -38,39 +37,24 @@ impl ShardRequest for ListOffsetsShardRequest {
     type Response = Vec<Found>;
 
     fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
-        let shard = shard.clone();
+        let (shard, isolation, deadline) = (shard.clone(), self.isolation, self.deadline);
+        let gather = ResultCollector::new(self.partitions.len(), |results| done.put(results));
+        let kept = shard.keep(self.partitions.iter().map(|it| it.key));
+        let there = shard.clone();
+        let look_up = async move |slot, requested: OffsetLookup| {
+            gather.put(slot, find(&there, &requested, isolation, deadline).await)
+        };
         ring::spawn(async move {
-            let _kept = shard.keep(self.partitions.iter().map(|it| it.key));
-            let mut searches = self.begin_remote_searches(&shard).into_iter().peekable();
-            let mut results = Vec::with_capacity(self.partitions.len());
-            for (place, requested) in self.partitions.iter().enumerate() {
-                results.push(match searches.next_if(|it| it.0 == place) {
-                    Some((_, found)) => found.await.expect("a search sends its result"),
-                    None => find(&shard, requested, self.isolation, self.deadline).await,
-                });
+            for (slot, requested) in self.partitions.into_iter().enumerate() {
+                let (look_up, partition) = (look_up.clone(), shard.partition(&requested.key));
+                // Searches in the store wait side by side.
+                match partition.is_some_and(|it| search::is_needed(&it, requested.query)) {
+                    true => ring::spawn(async move { look_up(slot, requested).await }),
+                    false => look_up(slot, requested).await,
+                }
             }
-            done.put(results);
+            drop(kept);
         });
-    }
-}
-
-impl ListOffsetsShardRequest {
-    /// Begins all look-ups that may wait for the store, and returns them with their places in the request.
-    fn begin_remote_searches(&self, shard: &Rc<Shard>) -> Vec<(usize, OneshotReceiver<Found>)> {
-        let (isolation, deadline, mut searches) = (self.isolation, self.deadline, Vec::new());
-        for (place, requested) in self.partitions.iter().copied().enumerate() {
-            if shard.node.remote.is_some()
-                && let Some(partition) = shard.partition(&requested.key)
-                && search::is_needed(&partition, requested.query)
-            {
-                let (shard, (sender, found)) = (shard.clone(), oneshot());
-                ring::spawn(async move {
-                    sender.send(find(&shard, &requested, isolation, deadline).await)
-                });
-                searches.push((place, found));
-            }
-        }
-        searches
     }
 }
 
@@ -139,33 +123,4 @@ pub fn epoch_of_last_record(log: &Log) -> Option<LeaderEpoch> {
     let last = Offset(log.log_end_offset().0 - 1);
     log.epoch_of(last)
         .filter(|_| last >= log.log_start_offset())
-}
-
-/// One partition of an OffsetForLeaderEpoch request.
-pub struct EpochLookup {
-    pub key: TopicIdPartition,
-    /// The client's current leader epoch, or -1.
-    pub current_leader_epoch: LeaderEpoch,
-    /// The epoch whose end is requested.
-    pub leader_epoch: LeaderEpoch,
-}
-
-/// One OffsetForLeaderEpoch request's partitions on one shard.
-pub struct EpochEndOffsetsShardRequest {
-    pub partitions: Vec<EpochLookup>,
-}
-
-impl ShardRequest for EpochEndOffsetsShardRequest {
-    type Response = Vec<Result<Option<LeaderEpochEnd>, ErrorCode>>;
-
-    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
-        let results = self.partitions.iter().map(|requested| {
-            let partition = shard.partition(&requested.key);
-            let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
-            partition.leader_in(requested.current_leader_epoch)?;
-            let log = partition.log()?;
-            Ok(log.offset_for_leader_epoch(requested.leader_epoch))
-        });
-        done.put(results.collect());
-    }
 }

@@ -1,15 +1,15 @@
 //! Splits a request by the shards that own its partitions, and collects the results in the order of the
 //! request. The work does not grow with the shards that own none of them.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::shard::messaging::{PendingShardResponse, ShardRequest};
+use crate::shard::messaging::ShardRequest;
 use crate::shard::{Shard, ShardId};
 
 /// The partitions of a request by owning shard. The results of some may be known without a shard.
 pub struct PartitionsByShard<P, A> {
-    /// Sorted by shard. Only those with partitions.
-    by_shard: Vec<(ShardId, Vec<P>)>,
+    by_shard: BTreeMap<ShardId, Vec<P>>,
     sources: Vec<Source<A>>,
 }
 
@@ -23,7 +23,7 @@ enum Source<A> {
 impl<P, A> Default for PartitionsByShard<P, A> {
     fn default() -> PartitionsByShard<P, A> {
         PartitionsByShard {
-            by_shard: Vec::new(),
+            by_shard: BTreeMap::new(),
             sources: Vec::new(),
         }
     }
@@ -37,11 +37,7 @@ impl<P, A> PartitionsByShard<P, A> {
 
     /// Adds a partition for the shard `owner`. Nothing is sent yet.
     pub fn add(&mut self, owner: ShardId, requested: P) {
-        let place = place_of(&self.by_shard, owner).unwrap_or_else(|place| {
-            self.by_shard.insert(place, (owner, Vec::new()));
-            place
-        });
-        self.by_shard[place].1.push(requested);
+        self.by_shard.entry(owner).or_default().push(requested);
         self.sources.push(Source::Shard(owner));
     }
 
@@ -57,62 +53,24 @@ impl<P, A> PartitionsByShard<P, A> {
         }
     }
 
-    /// Sends each shard its request, and returns the results in the order of the partitions.
-    pub async fn gather<Q>(self, shard: &Rc<Shard>, request: impl FnMut(Vec<P>) -> Q) -> Vec<A>
+    /// Sends each shard its request before it returns. The future has the results in the order of the partitions.
+    pub fn gather<Q, F>(self, shard: &Rc<Shard>, mut request: F) -> impl Future<Output = Vec<A>>
     where
         Q: ShardRequest<Response = Vec<A>>,
+        F: FnMut(Vec<P>) -> Q,
     {
-        self.send_requests(shard, request).results().await
-    }
-
-    /// Sends each shard its request. All are sent when this returns.
-    pub fn send_requests<Q>(
-        self,
-        shard: &Rc<Shard>,
-        mut request: impl FnMut(Vec<P>) -> Q,
-    ) -> PendingShardResponses<A>
-    where
-        Q: ShardRequest<Response = Vec<A>>,
-    {
-        let shards = self.by_shard.into_iter();
-        let pending =
-            shards.map(|(to, partitions)| (to, shard.send_request(to, request(partitions))));
-        PendingShardResponses {
-            pending: pending.collect(),
-            sources: self.sources,
-        }
-    }
-}
-
-/// The responses that a split request waits for.
-pub struct PendingShardResponses<A> {
-    /// Sorted by shard.
-    pending: Vec<(ShardId, PendingShardResponse<Vec<A>>)>,
-    sources: Vec<Source<A>>,
-}
-
-impl<A> PendingShardResponses<A> {
-    /// Returns the results in the order of the partitions.
-    pub async fn results(self) -> Vec<A> {
-        let mut results = Vec::with_capacity(self.pending.len());
-        for (shard, pending) in self.pending {
-            results.push((shard, pending.await.into_iter()));
-        }
-        let in_order = self.sources.into_iter().map(|source| match source {
-            Source::Known(result) => result,
-            Source::Shard(shard) => {
-                let place = place_of(&results, shard).expect("the shard has responded");
-                results[place]
-                    .1
-                    .next()
-                    .expect("every partition has a result")
+        let send = |(to, partitions)| (to, shard.send_request(to, request(partitions)));
+        let pending = Vec::from_iter(self.by_shard.into_iter().map(send));
+        async move {
+            let mut results = BTreeMap::new();
+            for (shard, pending) in pending {
+                results.insert(shard, pending.await.into_iter());
             }
-        });
-        in_order.collect()
+            let in_order = self.sources.into_iter().map(|source| match source {
+                Source::Known(result) => Some(result),
+                Source::Shard(shard) => results.get_mut(&shard)?.next(),
+            });
+            Vec::from_iter(in_order.map(|it| it.expect("every partition has a result")))
+        }
     }
-}
-
-/// The index of a shard's entry, or else the index at which to insert it.
-fn place_of<T>(entries: &[(ShardId, T)], shard: ShardId) -> Result<usize, usize> {
-    entries.binary_search_by_key(&shard, |(id, _)| *id)
 }

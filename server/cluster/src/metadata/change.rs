@@ -10,7 +10,6 @@ use broker::shard::Shard;
 use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard::services::OptionalService;
 use broker::shard::task_lock::TaskLock;
-use broker::shard::task_queue::SerialTaskQueue;
 use controller::quotas::mutations::ThrottleableTopicAdminResult;
 use controller::topics::CommitOrValidate;
 use controller::topics::create::{CreateTopicsResults, NewTopic, create};
@@ -124,7 +123,7 @@ impl<T: Send + 'static> ShardRequest for MetadataChangeShardRequest<T> {
 pub struct MetadataChangeQueue {
     /// The metadata log of a standalone node (`metadata/kraft/log`), or the cluster's ZooKeeper.
     store: Box<dyn MetadataStore>,
-    queue: Rc<SerialTaskQueue>,
+    queue: TaskLock,
     /// Held while an image is published.
     pub publishing: TaskLock,
 }
@@ -140,7 +139,7 @@ impl MetadataChangeQueue {
     pub fn new(store: Box<dyn MetadataStore>) -> Rc<MetadataChangeQueue> {
         Rc::new(MetadataChangeQueue {
             store,
-            queue: Rc::default(),
+            queue: TaskLock::default(),
             publishing: TaskLock::default(),
         })
     }
@@ -161,8 +160,8 @@ impl MetadataChangeQueue {
         publish: impl AsyncFnOnce() + 'static,
         respond: impl FnOnce(Result<T, ApiError>) + 'static,
     ) {
-        let queue = self.queue.clone();
-        queue.add(async move {
+        ring::spawn(async move {
+            let _turn = self.queue.lock().await;
             respond(self.commit(change, publish).await);
             self.store.maintain().await;
         });
@@ -171,7 +170,9 @@ impl MetadataChangeQueue {
     /// Waits for the queued changes, applies a last one and closes the store, which rejects later changes.
     /// Returns the log that holds the metadata, if it is one of this node's.
     pub async fn end(&self, change: MetadataChangeShardRequest<()>) -> Option<Log> {
-        self.queue.wait_until_idle().await;
+        // The task of a change that was just submitted has not asked for its turn yet.
+        ring::yield_now().await;
+        let _turn = self.queue.lock().await;
         if let Err(rejection) = self.commit(change, async || ()).await {
             tracing::error!(
                 error = rejection.code.name(),

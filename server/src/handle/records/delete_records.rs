@@ -2,15 +2,14 @@
 
 use std::collections::HashMap;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use broker::authorizer::{AclOperation, RequestAuthorizer};
 use broker::partition_walker::{PartitionWalker, Step};
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::request_fields::{authorized_topic, partition_key};
-use broker::shard::messaging::{Responder, ShardRequest};
+use broker::shard::messaging::Task;
 use broker::shard::{METADATA_SHARD, Shard};
-use broker::shard_requests::delete_records::{DeleteRecordsShardRequest, DeleteRecordsTarget};
 use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
@@ -52,15 +51,9 @@ pub async fn handle(
             if known.is_some_and(|known| topic_name::is_internal(&known.name)) {
                 return Err(ErrorCode::InvalidTopicException);
             }
-            let before = Offset(part.offset);
-            Ok((key, DeleteRecordsTarget { key, before }))
+            Ok((key, (key, Offset(part.offset))))
         },
-        |partitions| {
-            DurableDeleteRecordsShardRequest(DeleteRecordsShardRequest {
-                deadline,
-                partitions,
-            })
-        },
+        |partitions| Task(async move |there| delete(&there, partitions, deadline).await),
         |step| write(step, &mut encoder, version),
     )
     .await;
@@ -68,22 +61,28 @@ pub async fn handle(
     request.finish_response(encoder)
 }
 
-/// Deletes records. Completes when the checkpoints of the partitions' log directories are written too.
-struct DurableDeleteRecordsShardRequest(DeleteRecordsShardRequest);
-
-impl ShardRequest for DurableDeleteRecordsShardRequest {
-    type Response = Vec<Result<Offset, ErrorCode>>;
-
-    fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
-        let keys: Vec<_> = self.0.partitions.iter().map(|part| part.key).collect();
-        let (deleted, shard) = (shard.send_request(shard.id, self.0), shard.clone());
-        ring::spawn(async move {
-            let _kept = shard.keep(keys.iter().copied());
-            let mut results = deleted.await;
-            wait_for_checkpoints(&shard, &keys, &mut results).await;
-            done.put(results);
+/// Runs on the shard that owns the partitions. Returns their low watermarks.
+async fn delete(
+    shard: &Rc<Shard>,
+    requested: Vec<(TopicIdPartition, Offset)>,
+    deadline: Instant,
+) -> Vec<Result<Offset, ErrorCode>> {
+    let keys = Vec::from_iter(requested.iter().map(|(key, _)| *key));
+    let _kept = shard.keep(keys.iter().copied());
+    let deleted = Vec::from_iter(requested.iter().map(|(key, before)| {
+        let partition = shard.partition(key).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        Ok((partition.delete_records(*before)?, partition))
+    }));
+    let mut results = Vec::new();
+    for deleted in deleted {
+        let replicated = ring::timer::timeout(deadline - ring::timer::now(), async {
+            let (before, partition) = deleted?;
+            partition.wait_for_deletion(before).await
         });
+        results.push(replicated.await.unwrap_or(Err(ErrorCode::RequestTimedOut)));
     }
+    wait_for_checkpoints(shard, &keys, &mut results).await;
+    results
 }
 
 /// Until a new log start offset is on disk, a crash brings the records back. So a deletion whose checkpoint

@@ -7,8 +7,9 @@ use broker::partition_walker::{PartitionWalker, Step};
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::request_fields::{authorized_topic, partition_key};
 use broker::shard::Shard;
-use broker::shard_requests::offset_lookup::{EpochEndOffsetsShardRequest, EpochLookup};
+use broker::shard::messaging::Task;
 use engine::LeaderEpochEnd;
+use node::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::LeaderEpoch;
 use protocol::messages::offset_for_leader_epoch::in_frame::{
@@ -40,19 +41,29 @@ pub async fn handle(
         |topic| authorized_topic(&authorizer, AclOperation::Describe, &image, &topic.topic),
         |known, part| {
             let key = partition_key(known?, part.partition)?;
-            let lookup = EpochLookup {
-                key,
-                current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
-                leader_epoch: LeaderEpoch(part.leader_epoch),
-            };
-            Ok((key, lookup))
+            Ok((key, (key, part)))
         },
-        |partitions| EpochEndOffsetsShardRequest { partitions },
+        |parts| {
+            Task(async move |there: Rc<Shard>| {
+                Vec::from_iter(parts.iter().map(|(key, part)| end_of(&there, key, part)))
+            })
+        },
         |step| write(step, &mut encoder, version),
     )
     .await;
     response.end_topics(&mut encoder, version);
     request.finish_response(encoder)
+}
+
+fn end_of(
+    shard: &Shard,
+    key: &TopicIdPartition,
+    part: &OffsetForLeaderPartition,
+) -> EpochEndResult {
+    let partition = shard.partition(key).ok_or(ErrorCode::NotLeaderOrFollower)?;
+    partition.leader_in(LeaderEpoch(part.current_leader_epoch))?;
+    let log = partition.log()?;
+    Ok(log.offset_for_leader_epoch(LeaderEpoch(part.leader_epoch)))
 }
 
 fn write(

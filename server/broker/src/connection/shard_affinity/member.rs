@@ -4,7 +4,7 @@ use protocol::api::ApiKey;
 use protocol::topic_name::CONSUMER_OFFSETS;
 use protocol::wire::Layout;
 
-use crate::request::skip_header;
+use crate::request::peek_body;
 use crate::shard::coordinator_partition::partition_of;
 use crate::shard::{Shard, ShardId};
 
@@ -22,9 +22,10 @@ pub fn coordinator_of(api: ApiKey, frame: &[u8], shard: &Shard) -> Option<ShardI
     if frame.len() > FRAME_BYTES_MAX {
         return None;
     }
-    let (mut decoder, _) = skip_header(api, frame)?;
-    decoder.set_layout(Layout::Flexible);
-    let group = decoder.string();
-    decoder.status().ok()?;
+    let group = peek_body(api, frame, |decoder, _| {
+        decoder.set_layout(Layout::Flexible);
+        let group = decoder.string();
+        decoder.status().map(|()| group)
+    })?;
     shard.owner_if_placed(&partition_of(shard, CONSUMER_OFFSETS, &group).ok()?)
 }

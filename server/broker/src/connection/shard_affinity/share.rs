@@ -4,7 +4,7 @@ use node::TopicIdPartition;
 use protocol::api::ApiKey;
 use protocol::messages::share_fetch::ShareFetchRequest;
 
-use crate::request::skip_header;
+use crate::request::peek_body;
 use crate::shard::{Shard, ShardId};
 
 /// A larger request has too many partitions for one shard, or costs more than passing it on.
@@ -15,8 +15,7 @@ pub fn only_owner(frame: &[u8], shard: &Shard) -> Option<ShardId> {
     if frame.len() > FRAME_BYTES_MAX {
         return None;
     }
-    let (mut decoder, version) = skip_header(ApiKey::ShareFetch, frame)?;
-    let request = ShareFetchRequest::decode(&mut decoder, version).ok()?;
+    let request = peek_body(ApiKey::ShareFetch, frame, ShareFetchRequest::decode)?;
     let mut owners = request.topics.iter().flat_map(|topic| {
         let keys = topic
             .partitions

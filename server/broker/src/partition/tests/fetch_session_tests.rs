@@ -38,12 +38,7 @@ fn a_partition_is_marked_when_its_follower_has_to_know_something() {
         assert!(take(), "the high watermark has moved");
         fetched_by_other(&partition, 0, 1);
         assert!(!take());
-        let wait = DelayedDeleteRecords {
-            deadline: ring::timer::now() + Duration::from_secs(60),
-            gather: ResultCollector::new(1, |_| ()),
-            slot: 0,
-        };
-        partition.delete_records(Offset(1), wait);
+        partition.delete_records(Offset(1)).unwrap();
         assert!(take(), "the log start has moved");
         let without_other = metadata(3, ME, &[ME]);
         let without_other = image::PartitionImage {
