@@ -179,17 +179,14 @@ impl PlannedLogFlush {
     pub async fn run(mut self) -> LogFlushResult {
         let active = self.active.take();
         let mut outcome = Ok(());
-        let has_files = self.names || !self.sealed.is_empty();
-        if has_files || self.marker {
+        if self.names || self.marker || !self.sealed.is_empty() {
             let on = self.disk;
             let sync = move || {
                 let outcome = self.sync_rest_blocking();
                 (self, outcome)
             };
-            // A flush to the log's end is urgent: appends may wait for it.
+            // A flush to the log's end is urgent: appends may wait for it. Keyed records make many logs roll at once.
             let work = match active {
-                Some(_) if has_files => DiskCallKind::Slow,
-                // The markers of all logs of a shard change at once.
                 Some(_) => DiskCallKind::Sync,
                 None => DiskCallKind::LowPriority,
             };
