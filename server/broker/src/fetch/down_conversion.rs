@@ -14,6 +14,7 @@ use protocol::legacy_record_set::{
 };
 
 use crate::partition::kafka_error;
+use crate::partition_walker::yield_between_steps;
 use crate::shard_requests::record_slice::RecordSlice;
 
 /// The size of a chunk. A larger batch is one chunk.
@@ -39,7 +40,8 @@ pub async fn convert(slice: RecordSlice, target: Target) -> Result<(Vec<u8>, u64
         if batches.is_empty() {
             batches = next(&slice, at, target, slice.len()).await?;
         }
-        for batch in batches.iter().flatten() {
+        for (step, batch) in batches.iter().flatten().enumerate() {
+            yield_between_steps(step).await;
             if set.is_empty() {
                 bytes_max = bytes_max.max(batch.set.len());
             }

@@ -124,7 +124,6 @@ impl Session {
             };
             self.add_entry(topic, wanted);
         }
-        self.size = self.size.max(self.entries.len());
         if self.named.len() > 2 * self.size {
             self.named.sort_unstable();
             self.named.dedup();
@@ -157,6 +156,7 @@ impl Session {
         wanted.key = entry.wanted.key;
         entry.wanted = wanted;
         self.named.push(key);
+        self.size = self.size.max(self.entries.len());
     }
 
     pub fn add_topic(&mut self, shard: &Shard, name: TopicName) -> u32 {

@@ -21,7 +21,7 @@ use super::Fetches;
 use super::params::{INITIAL_EPOCH, SessionClaim};
 use super::session::{Session, TopicName};
 use crate::request::ApiRequest;
-use crate::shard::Shard;
+use crate::shard::{STEPS_MAX, Shard};
 use crate::shard_requests::fetch_records::PartitionToFetch;
 
 /// A session that was used within this time is only evicted for a larger one.
@@ -74,7 +74,8 @@ pub struct OpenSession {
 pub struct MovedSession {
     claim: SessionClaim,
     owner: Option<KafkaPrincipal>,
-    partitions: Vec<(TopicName, PartitionToFetch)>,
+    /// Each with its partitions.
+    topics: HashMap<usize, (TopicName, Vec<PartitionToFetch>)>,
 }
 
 impl Fetches {
@@ -101,18 +102,21 @@ impl Fetches {
         })
     }
 
-    /// Ends a session here whose client continues on another shard.
+    /// Ends a session here whose client continues on another shard. A very large one is not returned.
     pub(crate) fn take_session(&self, id: i32, client: &KafkaPrincipal) -> Option<MovedSession> {
         let mut cache = self.cache.borrow_mut();
         let cached = cache.close(id, client)?;
-        let session = cached.session?;
-        let mut entries = Vec::from_iter(session.entries.iter().map(|(_, it)| it));
-        entries.sort_unstable_by_key(|it| it.place);
-        let name = |topic| session.topics[topic as usize].requested.clone();
+        let session = cached.session.filter(|it| it.size <= 4 * STEPS_MAX)?;
+        let mut topics = HashMap::new();
+        for (_, entry) in &session.entries {
+            let new = |key: &usize| (session.topics[*key].requested.clone(), Vec::new());
+            let topic = topics.entry(entry.topic as usize).or_insert_with_key(new);
+            topic.1.push(entry.wanted);
+        }
         Some(MovedSession {
             claim: cached.claim,
             owner: cached.owner,
-            partitions: Vec::from_iter(entries.iter().map(|it| (name(it.topic), it.wanted))),
+            topics,
         })
     }
 
@@ -120,10 +124,9 @@ impl Fetches {
     pub(crate) fn adopt_session(self: &Rc<Self>, shard: &Shard, moved: MovedSession) {
         let mut cache = self.cache.borrow_mut();
         let mut session = cache.new_session(shard, self);
-        session.size = moved.partitions.len();
-        for (topic, wanted) in moved.partitions {
-            let topic = session.add_topic(shard, topic);
-            session.add_entry(topic, wanted);
+        for (name, wanted) in moved.topics.into_values() {
+            let key = session.add_topic(shard, name);
+            wanted.into_iter().for_each(|it| session.add_entry(key, it));
         }
         let id = cache.add(moved.claim, moved.owner, session.size, ring::timer::now());
         cache.put_back(id, Some(session));

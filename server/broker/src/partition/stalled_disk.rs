@@ -51,7 +51,7 @@ pub(super) enum Kind {
 }
 
 impl Partition {
-    /// Counts an operation while it runs.
+    /// Counts an operation while it runs. Like any write, it must not be cancelled.
     pub(super) async fn watch_disk<T>(
         &self,
         kind: Kind,

@@ -69,17 +69,18 @@ async fn delete(
 ) -> Vec<Result<Offset, ErrorCode>> {
     let keys = Vec::from_iter(requested.iter().map(|(key, _)| *key));
     let _kept = shard.keep(keys.iter().copied());
-    let deleted = Vec::from_iter(requested.iter().map(|(key, before)| {
-        let partition = shard.partition(key).ok_or(ErrorCode::NotLeaderOrFollower)?;
-        Ok((partition.delete_records(*before)?, partition))
+    let pending = Vec::from_iter(requested.into_iter().map(|(key, before)| {
+        let task = async move |own: Rc<Shard>| {
+            let partition = own.partition(&key).ok_or(ErrorCode::NotLeaderOrFollower)?;
+            let replicated = partition.wait_for_deletion(partition.delete_records(before)?);
+            let replicated = ring::timer::timeout(deadline - ring::timer::now(), replicated);
+            replicated.await.unwrap_or(Err(ErrorCode::RequestTimedOut))
+        };
+        shard.send_request(shard.id, Task(task))
     }));
     let mut results = Vec::new();
-    for deleted in deleted {
-        let replicated = ring::timer::timeout(deadline - ring::timer::now(), async {
-            let (before, partition) = deleted?;
-            partition.wait_for_deletion(before).await
-        });
-        results.push(replicated.await.unwrap_or(Err(ErrorCode::RequestTimedOut)));
+    for result in pending {
+        results.push(result.await);
     }
     wait_for_checkpoints(shard, &keys, &mut results).await;
     results
