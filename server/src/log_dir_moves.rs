@@ -13,7 +13,7 @@ mod permit;
 mod record_directory;
 mod start_move;
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::io;
 use std::pin::Pin;
@@ -21,7 +21,6 @@ use std::rc::Rc;
 
 use engine::log::Log;
 use protocol::ids::{Offset, Uuid};
-use ring::LowPriorityThreadPool;
 use ring::event::LocalNotify;
 pub use start_move::{LogDirMovesShardRequest, RequestedLogDirMove};
 
@@ -29,8 +28,8 @@ use broker::partition::Partition;
 use broker::shard::Shard;
 use broker::shard::role_change_hooks::ReplicaRoleChangeListener;
 use broker::shard::services::PerShardService;
+use node::TopicIdPartition;
 use node::directories::PartitionCheckpointOffsets;
-use node::{SharedNodeState, TopicIdPartition};
 
 /// The moves of one shard.
 #[derive(Default)]
@@ -38,8 +37,6 @@ pub struct LogDirMoves {
     all: RefCell<HashMap<TopicIdPartition, Rc<LogDirMove>>>,
     /// Notified when a move of this shard has released its slot.
     slot_free: LocalNotify,
-    /// Started with the first move.
-    helpers: OnceCell<LowPriorityThreadPool>,
 }
 
 impl PerShardService for LogDirMoves {}
@@ -122,13 +119,6 @@ impl LogDirMoves {
             moves.remove(&key);
             ended.partition.set_moving(false);
         }
-    }
-
-    fn helpers(&self, node: &SharedNodeState) -> &LowPriorityThreadPool {
-        // All moves may be on this shard.
-        let threads = node.move_slots.count();
-        let start = || LowPriorityThreadPool::start("log-mover", threads);
-        self.helpers.get_or_init(start)
     }
 }
 

@@ -225,7 +225,7 @@ fn report_remaining(partitions: usize) {
     if let Some(more) = logging::repeated::due("partitions stay on their shards".to_owned()) {
         tracing::info!(
             partitions,
-            "partitions stay on their shards while they are compacted, copied, offline or read by a share group, or while a disk or a replica does not respond{more}"
+            "partitions stay on their shards while they are compacted, flushed, copied, offline or read by a share group, or while a disk or a replica does not respond{more}"
         );
     }
 }

@@ -139,7 +139,7 @@ async fn advance(
     let Some(mut copy) = log_move.take() else {
         return Ok(());
     };
-    let helpers = LogDirMoves::of(shard).helpers(&shard.node);
+    let helpers = shard.node.move_slots.helpers();
     let (flushed, copy) = helpers.run(move || (copy.flush_blocking(), copy)).await;
     log_move.put_back(shard, copy);
     flushed?;
@@ -211,9 +211,7 @@ async fn copy_step(
         (copy, done)
     };
     let (copy, done) = match priority {
-        FutureLogCopyPriority::Background => {
-            LogDirMoves::of(shard).helpers(&shard.node).run(work).await
-        }
+        FutureLogCopyPriority::Background => shard.node.move_slots.helpers().run(work).await,
         FutureLogCopyPriority::WritersWait => disk.offload(DiskCallKind::Change, work).await,
     };
     log_move.put_back(shard, copy);
@@ -314,7 +312,7 @@ async fn check_found(
     log_move: &LogDirMove,
     log_end: Offset,
 ) -> Result<(), LogDirMoveError> {
-    let helpers = LogDirMoves::of(shard).helpers(&shard.node);
+    let helpers = shard.node.move_slots.helpers();
     let Some(mut copy) = log_move.take() else {
         return Ok(());
     };

@@ -16,10 +16,11 @@ use node::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
 use protocol::error::ErrorCode;
 use protocol::messages::fetch::in_frame::FetchRequest;
 use security::principal::KafkaPrincipal;
+use slab::Slab;
 
 use super::Fetches;
 use super::params::{INITIAL_EPOCH, SessionClaim};
-use super::session::{Session, TopicName};
+use super::session::{Session, Topic, TopicName};
 use crate::request::ApiRequest;
 use crate::shard::{STEPS_MAX, Shard};
 use crate::shard_requests::fetch_records::PartitionToFetch;
@@ -74,8 +75,9 @@ pub struct OpenSession {
 pub struct MovedSession {
     claim: SessionClaim,
     owner: Option<KafkaPrincipal>,
-    /// Each with its partitions.
-    topics: HashMap<usize, (TopicName, Vec<PartitionToFetch>)>,
+    topics: Slab<TopicName>,
+    /// With the keys of their topics, in the order in which they get room in a response.
+    partitions: Vec<(u32, PartitionToFetch)>,
 }
 
 impl Fetches {
@@ -107,16 +109,14 @@ impl Fetches {
         let mut cache = self.cache.borrow_mut();
         let cached = cache.close(id, client)?;
         let session = cached.session.filter(|it| it.size <= 4 * STEPS_MAX)?;
-        let mut topics = HashMap::new();
-        for (_, entry) in &session.entries {
-            let new = |key: &usize| (session.topics[*key].requested.clone(), Vec::new());
-            let topic = topics.entry(entry.topic as usize).or_insert_with_key(new);
-            topic.1.push(entry.wanted);
-        }
+        let mut entries = Vec::from_iter(session.entries.iter().map(|(_, it)| it));
+        entries.sort_unstable_by_key(|it| it.place);
+        let name = |(key, it): (usize, &Topic)| (key, it.requested.clone());
         Some(MovedSession {
             claim: cached.claim,
             owner: cached.owner,
-            topics,
+            topics: session.topics.iter().map(name).collect(),
+            partitions: entries.iter().map(|it| (it.topic, it.wanted)).collect(),
         })
     }
 
@@ -124,9 +124,10 @@ impl Fetches {
     pub(crate) fn adopt_session(self: &Rc<Self>, shard: &Shard, moved: MovedSession) {
         let mut cache = self.cache.borrow_mut();
         let mut session = cache.new_session(shard, self);
-        for (name, wanted) in moved.topics.into_values() {
-            let key = session.add_topic(shard, name);
-            wanted.into_iter().for_each(|it| session.add_entry(key, it));
+        let add = |(key, name)| (key, session.add_topic(shard, name));
+        let new_keys: Slab<u32> = moved.topics.into_iter().map(add).collect();
+        for (topic, wanted) in moved.partitions {
+            session.add_entry(new_keys[topic as usize], wanted);
         }
         let id = cache.add(moved.claim, moved.owner, session.size, ring::timer::now());
         cache.put_back(id, Some(session));
@@ -220,11 +221,12 @@ impl SessionCache {
     }
 
     fn new_session(&mut self, shard: &Shard, fetches: &Rc<Fetches>) -> Box<Session> {
-        // The active shards have the sessions of all consumers.
-        let (room, active) = (&mut self.rooms[0], shard.node.active_shards());
+        // The active shards have the sessions of nearly all consumers.
+        let active = Some(shard.node.active_shards()).filter(|it| shard.id.0 < *it);
+        let (room, sharing) = (&mut self.rooms[0], active.unwrap_or(shard.count()));
         let slots = shard.config.max_incremental_fetch_session_cache_slots;
-        room.slots_max = slots.div_ceil(active);
-        room.partitions_max = PARTITIONS_MAX * shard.count() / active;
+        room.slots_max = slots.div_ceil(sharing);
+        room.partitions_max = PARTITIONS_MAX * shard.count() / sharing;
         self.count += 1;
         let number = self.count * shard.count() as u64 + shard.id.0 as u64;
         Session::new(Rc::downgrade(fetches), number, shard.routes_version())

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use super::log_writer::LogWriter;
+use super::task_states::Flusher;
 use super::{Partition, Replica};
 
 impl Partition {
@@ -27,11 +28,12 @@ impl Partition {
     }
 
     /// Whether work on it goes on that a pause of the requests would not end. Every reference counts as such, except
-    /// the caller's `known` ones and those of fetch sessions.
+    /// the caller's `known` ones and those of fetch sessions. So does a flush that no append waits for: it may take seconds.
     pub(crate) fn is_occupied(self: &Rc<Self>, known: usize) -> bool {
         let state = self.state.borrow();
         let is_shared = Rc::strong_count(self) > known + state.fetches.sessions.len();
         is_shared && !state.is_writing()
+            || state.flusher == Flusher::Busy && state.unflushed.is_empty()
             || self.log().is_err()
             || state.moving
             || state.arriving.is_paused()
