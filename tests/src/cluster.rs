@@ -297,7 +297,7 @@ impl Cluster {
             assignment.join(":")
         );
         self.run(replicas[0], &command).succeeded();
-        self.wait_until_all_say("the topic exists", |it| it.first_of(topic).is_some());
+        self.wait_for_topic(topic);
     }
 
     /// Writes a batch to partition 0 with acks=all. Like a producer, it sends it again until the broker accepts it.

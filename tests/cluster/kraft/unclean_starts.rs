@@ -26,6 +26,7 @@ fn kip_966_the_last_replica_does_not_lead_after_a_power_loss() {
     cluster.create_topic_on("given-up", &[1, 3, 2], 2);
     let create = "topics --create --topic t --replica-assignment 1:3:2";
     cluster.run(1, create).succeeded();
+    cluster.wait_for_topic("t");
     cluster.wait_until_settled();
     write(&cluster[1], "t", 0..RECORDS / 2);
     cluster[3].stop();
@@ -94,6 +95,7 @@ fn a_replica_that_has_lost_its_journal_is_compared_before_it_leads() {
         "topics --create --topic {TOPIC} --replica-assignment {assignment} --config flush.messages=1"
     );
     cluster.run(1, &create).succeeded();
+    cluster.wait_for_topic(TOPIC);
     cluster.wait_until_settled();
     let directory = cluster[1].log_directory();
     let load = Load::start(&cluster[1], &directory);

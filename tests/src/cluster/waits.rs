@@ -51,6 +51,11 @@ impl Cluster {
         });
     }
 
+    /// Waits until all brokers know a new topic. Until then the cluster looks settled without it.
+    pub fn wait_for_topic(&self, topic: &str) {
+        self.wait_until_all_say("the topic exists", |it| it.first_of(topic).is_some());
+    }
+
     /// Waits until the brokers `ids` say that a topic's partition 0 has this leader and these in-sync replicas.
     pub fn wait_for_isr(&self, ids: &[i32], topic: &str, leader: i32, isr: &[i32]) {
         for id in ids {
