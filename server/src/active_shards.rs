@@ -40,6 +40,7 @@ struct ShardSample {
     memory_share: f64,
     /// Since the sample before.
     writes: usize,
+    bytes: usize,
     partitions: usize,
 }
 
@@ -88,6 +89,7 @@ impl Sample {
                 busy: ring::busy_time().busy,
                 memory_share: pool.in_use_bytes() as f64 / pool.limit_bytes() as f64,
                 writes: there.log_writer.writes.take(),
+                bytes: there.log_writer.bytes.take(),
                 partitions: there.partition_count(),
             }
         });
@@ -112,6 +114,7 @@ impl Sample {
             busy_share: busy.div_duration_f64(time),
             memory_share: (self.shards.iter()).fold(0.0, |max, it| it.memory_share.max(max)),
             writes: self.shards.iter().map(|it| it.writes).sum(),
+            bytes: self.shards.iter().map(|it| it.bytes).sum(),
         }
     }
 }

@@ -7,6 +7,10 @@ use std::time::Duration;
 
 /// The CPU time that each remaining shard may get. The same load takes less on fewer shards.
 const CORES_PER_SHARD: f64 = 0.8;
+/// The bytes that each may write in a second, and those from which it is overloaded. Large writes cost as much on fewer
+/// shards, and a shard that has many of them takes long to catch up after the kernel has delayed one.
+const BYTES_PER_SHARD: f64 = 64e6;
+const BYTES_PER_SHARD_MAX: f64 = 128e6;
 /// A shard is overloaded from this share of its time on.
 const BUSY_SHARE_MAX: f64 = 0.9;
 /// From this share of its memory for requests on, a shard cannot use its journal.
@@ -29,6 +33,8 @@ pub struct Load {
     /// The highest share of its memory for requests that a shard uses.
     pub memory_share: f64,
     pub writes: usize,
+    /// Those of the writes that went to segments.
+    pub bytes: usize,
 }
 
 pub struct Policy {
@@ -45,9 +51,21 @@ impl Load {
         (self.writes as f64) < WRITES_PER_SECOND_MIN * self.time.as_secs_f64()
     }
 
+    fn fits(&self, shards: usize) -> bool {
+        self.cores <= CORES_PER_SHARD * shards as f64 && self.byte_rate(shards) <= BYTES_PER_SHARD
+    }
+
+    /// For each shard and second.
+    fn byte_rate(&self, shards: usize) -> f64 {
+        self.bytes as f64 / self.time.as_secs_f64() / shards as f64
+    }
+
     fn overload(&self, active: usize) -> Option<&'static str> {
         if self.busy_share.max(self.cores / active as f64) > BUSY_SHARE_MAX {
             return Some("a shard was busy nearly all the time");
+        }
+        if self.byte_rate(active) > BYTES_PER_SHARD_MAX {
+            return Some("a shard has many bytes to write");
         }
         (self.memory_share > MEMORY_SHARE_MAX)
             .then_some("a shard uses half of its memory for requests")
@@ -79,7 +97,7 @@ impl Policy {
         }
         // With a divisor, each active shard stands for the same number of homes.
         let mut divisors = (1..active).filter(|it| self.shards.is_multiple_of(*it));
-        let enough = divisors.find(|it| load.cores <= CORES_PER_SHARD * *it as f64);
+        let enough = divisors.find(|it| load.fits(*it));
         let (time, needed) = self.light;
         self.light = match enough {
             None => Default::default(),
@@ -103,6 +121,7 @@ mod tests {
         busy_share: 0.1,
         memory_share: 0.1,
         writes: 1000,
+        bytes: 4_000_000,
     };
 
     fn of_cores(cores: f64) -> Load {
@@ -134,6 +153,16 @@ mod tests {
     }
 
     #[test]
+    fn many_bytes_keep_shards_however_little_cpu_time_they_take() {
+        let of_rate = |mb: usize| Load {
+            bytes: mb * 200_000,
+            ..LIGHT
+        };
+        assert_eq!(changes(&[(100, of_rate(200))]), [(5, 4)]);
+        assert_eq!(changes(&[(5, of_rate(50)), (99, of_rate(100))]), [(5, 1)]);
+    }
+
+    #[test]
     fn an_idle_node_changes_nothing() {
         let idle = Load { writes: 5, ..LIGHT };
         assert_eq!(changes(&[(2, LIGHT), (10, idle)].repeat(50)), []);
@@ -142,8 +171,9 @@ mod tests {
 
     #[test]
     fn each_sign_of_overload_activates_all_shards_at_once() {
-        let mut signs = [LIGHT; 3];
+        let mut signs = [LIGHT; 4];
         (signs[0].cores, signs[1].busy_share, signs[2].memory_share) = (1.0, 1.0, 0.6);
+        signs[3].bytes = 40_000_000;
         for sign in signs {
             assert_eq!(changes(&[(5, LIGHT), (1, sign)]), [(5, 1), (6, 12)]);
         }

@@ -29,8 +29,9 @@ pub struct LogWriter {
     queued: RefCell<Vec<Rc<Partition>>>,
     added: LocalNotify,
     is_running: Cell<bool>,
-    /// The number of writes since the load was last measured.
+    /// The number of writes since the load was last measured, and the bytes of those that went to segments.
     pub writes: Cell<usize>,
+    pub bytes: Cell<usize>,
     pub journals: Journals,
     /// Empty lists that the partitions use in turn.
     pub(super) spare_appends: Cell<Vec<CompletedAppend>>,
@@ -86,19 +87,20 @@ impl LogWriter {
             ring::yield_to_end_of_turn().await;
             std::mem::swap(&mut partitions, &mut self.queued.borrow_mut());
             self.writes.update(|it| it + partitions.len());
-            in_flight.start(&mut partitions);
+            in_flight.start(&mut partitions, &self.bytes);
             self.journals.submit();
         }
     }
 }
 
 impl InFlight {
-    fn start(&mut self, partitions: &mut Vec<Rc<Partition>>) {
+    fn start(&mut self, partitions: &mut Vec<Rc<Partition>>, bytes: &Cell<usize>) {
         let (earlier, now_ms) = (self.groups.len(), clock::turn_ms());
         for partition in partitions.drain(..) {
             let Some(write) = partition.next_write(now_ms) else {
                 continue;
             };
+            bytes.update(|it| it + write.bytes());
             if !write.is_plain() {
                 ring::spawn(async move { partition.run_write(write).await });
                 continue;
