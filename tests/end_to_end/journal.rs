@@ -1,6 +1,7 @@
 //! Shows: what a journal has acknowledged survives kills, power losses and full disks, and no other broker starts without it.
 
 use std::fs;
+use std::path::Path;
 
 use chiplog_tests::ballast::Ballast;
 use chiplog_tests::command_line::chiplog;
@@ -52,9 +53,22 @@ fn a_clean_stop_leaves_no_journal() {
 
 #[test]
 fn a_running_node_gives_up_a_journal_that_was_deleted() {
+    assert_given_up_after(|journal| fs::remove_file(journal).unwrap());
+}
+
+#[test]
+fn a_running_node_gives_up_a_journal_that_was_replaced() {
+    assert_given_up_after(|journal| {
+        let copy = journal.with_file_name("copy");
+        fs::copy(journal, &copy).unwrap();
+        fs::rename(copy, journal).unwrap();
+    });
+}
+
+fn assert_given_up_after(act: fn(&Path)) {
     let mut node = start(setup().set("num.shards", "1"), WRITTEN);
     let load = Load::start(&node, &node.log_directory());
-    fs::remove_file(&journal_files(&node.log_directory())[0]).unwrap();
+    act(&journal_files(&node.log_directory())[0]);
     node.wait_for_line(&["removed a journal"]);
     load.wait_for_requests(5);
     node.kill();

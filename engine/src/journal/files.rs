@@ -17,6 +17,7 @@ use ring::file::{File, RingOrInlineWriteMode};
 use std::collections::BTreeSet;
 use std::fs::OpenOptions;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Mutex, MutexGuard, OnceLock};
@@ -155,12 +156,15 @@ impl DirectoryJournals {
         atomic_file::sync_directory(self.directory())
     }
 
-    /// Fails if the journal's file was deleted or cut, or if the disk may soon lack the space for its pending bytes.
-    pub(crate) fn check(&self, id: JournalId, limits: Limits) -> io::Result<()> {
-        if disk::metadata(&self.path(id))?.len() < limits.file_bytes() {
+    /// Fails if the journal's file was deleted or cut, or if the disk may soon lack the space for its pending bytes. Returns
+    /// the number of its inode.
+    pub(crate) fn check(&self, id: JournalId, limits: Limits) -> io::Result<u64> {
+        let found = disk::metadata(&self.path(id))?;
+        if found.len() < limits.file_bytes() {
             return Err(io::Error::other("its file was truncated"));
         }
-        self.require_free(FREE_JOURNALS_MIN * limits.file_bytes())
+        self.require_free(FREE_JOURNALS_MIN * limits.file_bytes())?;
+        Ok(found.ino())
     }
 
     /// Writes the whole file once, so that later writes change none of its metadata.

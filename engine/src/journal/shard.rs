@@ -221,6 +221,7 @@ impl Slot {
 
     async fn watch(&self, journal: &Journal) -> io::Result<()> {
         let (mut used_at, mut next_line) = (timer::now(), timer::now());
+        let mut first_inode = None;
         while timer::now() - used_at < UNUSED_MAX {
             if journal.is_closed.get() || self.health.failure().is_some() {
                 return Err(io::Error::other("a write has failed"));
@@ -238,7 +239,10 @@ impl Slot {
             self.report();
             let (health, id, limits) = (self.health.clone(), journal.id, journal.limits);
             let check = move || health.journals.check(id, limits);
-            disk::offload(self.disk, DiskCallKind::Read, check).await?;
+            let inode = disk::offload(self.disk, DiskCallKind::Read, check).await?;
+            if *first_inode.get_or_insert(inode) != inode {
+                return Err(io::Error::other("its file was replaced"));
+            }
             journal.detach_closed().await?;
             timer::sleep(CHECK_INTERVAL).await;
         }
