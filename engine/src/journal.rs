@@ -20,7 +20,7 @@ pub(crate) mod shard;
 pub(crate) mod writer;
 
 pub use files::{DirectoryJournals, Setting};
-pub use replay::{Loss, Replayed, may_lack_batches, replay_offline};
+pub use replay::{Loss, Replayed, may_lack_batches, replay_offline, require_journals};
 pub use shard::Journals;
 
 /// What the entries of a journal survive. Each kind has its own journal, so that no log waits for the sync of another.

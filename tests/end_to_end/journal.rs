@@ -35,6 +35,23 @@ fn kafka_starts_only_after_the_replay() {
 }
 
 #[test]
+fn the_replay_command_gives_up_no_missing_journal_by_itself() {
+    let mut node = start(setup(), WRITTEN);
+    let directory = node.log_directory();
+    let load = Load::start(&node, &directory);
+    node.kill();
+    let acknowledged = load.stop();
+    let journal = journal_files(&directory).remove(0);
+    let away = journal.with_file_name("away");
+    fs::rename(&journal, &away).unwrap();
+    let refused = chiplog(&["segments", "replay", directory.to_str().unwrap()]);
+    assert!(refused.errors.contains("--accept-missing"), "{refused:?}");
+    fs::rename(away, journal).unwrap();
+    node.start_again();
+    assert_eq!(acknowledged.count_lost(&node), 0);
+}
+
+#[test]
 fn a_clean_stop_leaves_no_journal() {
     let mut node = start(setup(), WRITTEN);
     let directory = node.log_directory();

@@ -29,6 +29,8 @@ pub(crate) struct Attachment {
     pending: Mutex<Pending>,
     /// It takes no more entries, and is to be detached.
     is_closed: AtomicBool,
+    /// The node itself may have removed the marker.
+    is_released: AtomicBool,
     is_detached: AtomicBool,
     marker_path: PathBuf,
     limits: Limits,
@@ -73,6 +75,7 @@ impl Attachment {
             limits,
             pending: Mutex::default(),
             is_closed: AtomicBool::new(false),
+            is_released: AtomicBool::new(false),
             is_detached: AtomicBool::new(false),
             marker_path: log.directory.join(marker.to_string()),
             file: log.segments.active.file.shared().clone(),
@@ -112,10 +115,17 @@ impl Attachment {
         }
     }
 
-    /// Notes in the marker, if it exists, that the journal has reached `position`. Blocking.
+    /// Notes in the marker that the journal has reached `position`. Fails if somebody else has removed the marker. Blocking.
     pub(super) fn note_position(&self, position: u64) -> io::Result<()> {
+        // The marker is created before the first entry.
+        let has_entries = self.pending().end > Position::ZERO;
         match disk::open(OpenOptions::new().write(true), &self.marker_path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            Err(error)
+                if error.kind() == io::ErrorKind::NotFound
+                    && (!has_entries || self.is_released.load(Ordering::SeqCst)) =>
+            {
+                Ok(())
+            }
             marker => disk::write_at(&marker?, Marker::text(position).as_bytes(), 0),
         }
     }
@@ -175,6 +185,7 @@ impl Attachment {
 
     /// To be called before the marker is removed, or renamed with its directory. Blocking.
     pub(crate) fn release(&self) {
+        self.is_released.store(true, Ordering::SeqCst);
         let journal = self.health.journals.path(self.marker.journal);
         let written = files::release(&journal, self.limits.file_bytes(), [self.marker.number]);
         let released = written.and_then(|file| match self.durability {

@@ -89,18 +89,20 @@ impl Journal {
         }
     }
 
-    /// One marker is enough for a replay to notice a journal that ends too early.
+    /// One marker is enough for a replay to notice a journal that ends too early. The markers take turns, so that a deleted
+    /// one makes a pass fail.
     async fn note_position(&self) -> io::Result<()> {
-        let open = self
-            .attachments
-            .borrow()
-            .iter()
-            .rfind(|it| !it.is_closed())
-            .cloned();
-        let (Some(newest), position) = (open, self.position.get()) else {
+        let turn = self.notes.replace(self.notes.get().wrapping_add(1));
+        let next = {
+            let all = self.attachments.borrow();
+            let (before, after) = all.split_at(turn.checked_rem(all.len()).unwrap_or(0));
+            let mut in_turn = after.iter().chain(before);
+            in_turn.find(|it| !it.is_closed()).cloned()
+        };
+        let (Some(next), position) = (next, self.position.get()) else {
             return Ok(());
         };
-        let note = move || essential(|| newest.note_position(position));
+        let note = move || essential(|| next.note_position(position));
         disk::offload(self.disk(), DiskCallKind::Write, note).await
     }
 

@@ -58,6 +58,22 @@ pub fn may_lack_batches(segment: &Path) -> bool {
     markers.iter().any(|it| Some(it.segment) == base)
 }
 
+/// Fails if a partition needs a journal that none of `all` directories has, which a replay would report as lost for good.
+/// `advice` ends the message.
+pub fn require_journals(directory: &Path, all: &[PathBuf], advice: &str) -> io::Result<()> {
+    // What cannot be read fails later, in the replay or for its own log.
+    let journals = journals_in(directory).unwrap_or_default();
+    let marked = marked_for(directory, &journals, all).unwrap_or_default();
+    match marked.iter().find(|it| it.lacks_journal(&journals)) {
+        None => Ok(()),
+        Some(it) => {
+            let journal = it.marker.journal;
+            let why = format!("its last records are in the journal {journal}, {advice}");
+            Err(refusal(&it.directory, &why))
+        }
+    }
+}
+
 /// Replays the journals of a log directory that no node uses. See [`crate::directory::LogDirectory::open_among`] for `all`.
 /// `report` gets each loss before its evidence is removed, since a later step may fail.
 pub fn replay_offline(
@@ -88,6 +104,15 @@ pub fn replay_offline(
 
 /// Replays the journals of a locked log directory if it has any, and logs the result.
 pub(crate) fn replay_at_start(directory: &Path, all: &[PathBuf]) -> io::Result<()> {
+    let is_away = |it: &&PathBuf| !matches!(MetaProperties::read(it), Ok(Some(_)));
+    if let Some(away) = all.iter().filter(|it| *it != directory).find(is_away) {
+        let advice = format!(
+            "which may be in {}. That directory is empty or cannot be read: mount its disk and start again. \
+             If the journal is lost, run `chiplog segments replay --accept-missing` with the other log directories",
+            away.display()
+        );
+        require_journals(directory, all, &advice)?;
+    }
     if !MetaProperties::has_journal_mark(directory)? && journals_in(directory)?.is_empty() {
         return Ok(());
     }
@@ -122,10 +147,7 @@ fn replay(
             kept.push(journal);
         }
     }
-    for it in marked
-        .iter()
-        .filter(|it| !journals.iter().any(|journal| it.is_of(journal)))
-    {
+    for it in marked.iter().filter(|it| it.lacks_journal(&journals)) {
         replayed.losses.push(it.loss("is missing", &[])?);
     }
     if marked.is_empty()

@@ -42,6 +42,8 @@ pub(crate) struct Journal {
     pub(super) checkpoint: Cell<u64>,
     pub(super) attachments: RefCell<Vec<Arc<Attachment>>>,
     last_number: Cell<u32>,
+    /// How often the position was noted in a marker.
+    pub(super) notes: Cell<usize>,
     /// It takes no more entries.
     pub(super) is_closed: Cell<bool>,
     pub(super) progress: LocalNotify,
@@ -95,6 +97,7 @@ impl Journal {
             checkpoint: Cell::new(created.position),
             attachments: RefCell::default(),
             last_number: Cell::new(0),
+            notes: Cell::new(0),
             is_closed: Cell::new(false),
             progress: LocalNotify::new(),
             new_entries: Cell::new(0),

@@ -21,6 +21,11 @@ const LIMITS: Limits = Limits {
     record_bytes_max: 8 << 10,
 };
 
+const AT_ONCE: Pace = Pace {
+    time: Duration::from_nanos(1),
+    bytes: 1,
+};
+
 struct Shard {
     logs: Vec<Log>,
     journals: Vec<Rc<Journal>>,
@@ -136,16 +141,12 @@ impl Shard {
 
     /// Runs a pass of each journal that has such passes.
     fn pass(&self, world: &mut World, durability: Durability) -> Result<(), Stop> {
-        let at_once = Pace {
-            time: Duration::from_nanos(1),
-            bytes: 1,
-        };
         for journal in self
             .journals
             .iter()
             .filter(|it| durability == Written || it.durability == Synced)
         {
-            world.step(|_| run(journal.pass(durability, at_once)))?;
+            world.step(|_| run(journal.pass(durability, AT_ONCE)))?;
             world.step(|_| run(journal.detach_closed()))?;
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use client::terminal::single_line;
-use engine::journal::replay_offline;
+use engine::journal::{replay_offline, require_journals};
 
 use super::Status;
 
@@ -14,9 +14,18 @@ pub struct Options {
     /// The log directories of the node, as in log.dirs. Afterwards Kafka and earlier releases can use them.
     #[arg(required = true, value_name = "LOG_DIR", value_delimiter = ',')]
     directories: Vec<PathBuf>,
+    /// Give up the records of a journal that none of the directories has.
+    #[arg(long)]
+    accept_missing: bool,
 }
 
 pub(super) fn run(options: &Options, out: &mut dyn Write) -> io::Result<Status> {
+    if !options.accept_missing {
+        let advice = "which none of the directories has. Name all log directories of the node, \
+                      or add --accept-missing if the journal is lost";
+        let mut all = options.directories.iter();
+        all.try_for_each(|it| require_journals(it, &options.directories, advice))?;
+    }
     let mut status = Status::Sound;
     for directory in &options.directories {
         let mut losses = Vec::new();

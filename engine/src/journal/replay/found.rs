@@ -63,6 +63,10 @@ impl Marked {
     pub(super) fn is_of(&self, journal: &JournalFile) -> bool {
         self.marker.journal == journal.id
     }
+
+    pub(super) fn lacks_journal(&self, journals: &[JournalFile]) -> bool {
+        !journals.iter().any(|it| self.is_of(it))
+    }
 }
 
 /// Whether a log directory has journals that were not replayed.

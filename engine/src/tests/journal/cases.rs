@@ -263,6 +263,44 @@ fn partitions_that_were_moved_within_the_node_are_replayed() {
 }
 
 #[test]
+fn a_moved_partition_waits_for_the_disk_with_its_journal() {
+    let (mut late, mut world) = (with_pending("large").0, World::new());
+    late.directory = None;
+    fs::rename(late.path("large"), world.path("large")).unwrap();
+    let (own, empty) = (world.root.path().to_owned(), World::new());
+    let open = |other: &World| {
+        let all = [own.clone(), other.root.path().to_owned()];
+        let opened = all.iter().map(|it| LogDirectory::open_among(it, &all));
+        opened.collect::<Result<Vec<_>, _>>()
+    };
+    let error = open(&empty).unwrap_err().to_string();
+    assert!(error.contains("mount its disk"), "{error}");
+    world.directory = Some(open(&late).unwrap().remove(0));
+    let log = world.load().unwrap().remove(0);
+    assert_eq!(
+        (log.log_end_offset(), log.has_lost_journal()),
+        (Offset(6), false)
+    );
+}
+
+#[test]
+fn a_pass_finds_a_deleted_marker_but_not_that_of_a_deleted_log() {
+    let world = &mut World::new();
+    let mut shard = Shard::start(world, &["large", "written", "compacted"]).unwrap();
+    shard.turns(world, 3).unwrap();
+    let journal = shard.journal(Written).unwrap();
+    let passes = || (0..3).try_for_each(|_| run(journal.pass(Written, AT_ONCE)));
+    let attachment = |n: usize| shard.logs[n].journaling.attachment().unwrap();
+    // A deletion drops its log only after these two steps.
+    attachment(0).release();
+    fs::rename(world.path("large"), world.root.path().join("away")).unwrap();
+    passes().unwrap();
+    let marker = attachment(1).marker.to_string();
+    fs::remove_file(world.path("written").join(&marker)).unwrap();
+    assert!(passes().unwrap_err().to_string().contains(&marker));
+}
+
+#[test]
 fn a_journal_is_kept_for_a_partition_that_is_away() {
     let (mut world, _shard) = with_pending("large");
     let away = world.root.path().join("away");
