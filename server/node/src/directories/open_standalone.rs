@@ -272,6 +272,14 @@ impl StandaloneLogDirOpener {
     fn describe_absent(&self, absent: &ReplicasInMissingDirs) -> LogDirContentsSummaryText {
         let unused = self.survey.directories.iter().zip(&self.opened);
         let unused = unused.filter(|(_, opened)| opened.is_none());
+        let has_failed = unused.clone().any(|(one, _)| !one.is_empty());
+        let (state, remedy) = match has_failed {
+            true => (
+                "is missing or cannot be used",
+                "Remove the cause that an earlier line names",
+            ),
+            false => ("is missing", "Mount its disk or name it in log.dirs"),
+        };
         let unused: Vec<String> = unused.map(|(one, _)| one.describe()).collect();
         let unused = match unused.is_empty() {
             true => "the directory is not in log.dirs".to_owned(),
@@ -289,8 +297,8 @@ impl StandaloneLogDirOpener {
             ),
         };
         LogDirContentsSummaryText(format!(
-            "a log directory is missing, and the partitions in it are offline: {} ({unused}). \
-             Mount its disk or name it in log.dirs, and start again. {lost}",
+            "a log directory {state}, and the partitions in it are offline: {} ({unused}). \
+             {remedy}, and start again. {lost}",
             summarize(&absent.partitions)
         ))
     }
