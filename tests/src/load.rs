@@ -21,7 +21,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use rdkafka::config::ClientConfig;
-use rdkafka::error::KafkaError;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::Message;
 
 use self::copier::{COPIERS, Copier};
@@ -267,6 +267,11 @@ impl Load {
             *history.is_kafka_at_fault.entry(writer).or_insert(true) &= kind != BrokerKind::Chiplog;
         }
         checker::assert_no_anomaly(&history);
+        // A broker of Kafka that starts in ZooKeeper mode knows no topic until the controller's first request.
+        history.fatal_errors.retain(|(time, error)| {
+            error.rdkafka_error_code() != Some(RDKafkaErrorCode::UnknownTopic)
+                || !cluster.had_kafka_at(*time)
+        });
         assert!(
             history.fatal_errors.is_empty(),
             "{:?}",

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Instant;
 
+use rdkafka::error::KafkaError;
+
 use super::PLAIN;
 use super::timeline::Timeline;
 
@@ -67,8 +69,8 @@ pub enum MemberEvent {
 #[derive(Clone, Default)]
 pub struct History {
     pub timeline: Timeline,
-    /// Those that have ended a producer without transactions.
-    pub fatal_errors: Vec<String>,
+    /// Those that have ended a producer without transactions, with their times.
+    pub fatal_errors: Vec<(Instant, KafkaError)>,
     pub sent: BTreeMap<Record, SentRecord>,
     /// By writer and number.
     pub transactions: BTreeMap<(&'static str, u64), WriteOutcome>,

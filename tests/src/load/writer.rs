@@ -41,7 +41,7 @@ pub fn write_plain(name: &'static str, context: &Arc<LoadContext>) {
     let (mut numbers, mut first) = (1.., 0);
     // A fatal error fails the run at its end, so that the checkers can show its cause.
     while let Err(error) = Writer::new(name, setting, context).write(first, &mut numbers) {
-        context.history().fatal_errors.push(error.to_string());
+        context.history().fatal_errors.push((Instant::now(), error));
         first = numbers.start;
     }
 }
