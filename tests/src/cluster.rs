@@ -189,11 +189,6 @@ impl Cluster {
         next.map_or_else(|| self.kind(id), |(.., kind)| *kind)
     }
 
-    /// Whether a broker was Kafka at an earlier time.
-    pub fn had_kafka_at(&self, time: Instant) -> bool {
-        (self.brokers.keys()).any(|id| self.kind_at(*id, time) == BrokerKind::Kafka)
-    }
-
     /// The proxies of a broker.
     pub fn links(&self, id: i32) -> &BrokerProxies {
         self.links.get(&id).expect("the network has proxies")

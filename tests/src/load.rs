@@ -229,6 +229,13 @@ impl Load {
         self.progress().wait_for_all(3 * SOON);
     }
 
+    /// Lets the run pass although producers were told since `begin` that their topic does not exist.
+    pub fn accept_unknown_topics_since(&self, begin: Instant) {
+        self.context.history().fatal_errors.retain(|(time, error)| {
+            *time < begin || error.rdkafka_error_code() != Some(RDKafkaErrorCode::UnknownTopic)
+        });
+    }
+
     /// Measures gaps and errors from the beginning of a fault until all clients succeed again after it.
     pub fn measure(&self, fault: impl FnOnce()) -> IntervalStatistics {
         self.progress().wait_for_all(2 * SOON);
@@ -267,11 +274,6 @@ impl Load {
             *history.is_kafka_at_fault.entry(writer).or_insert(true) &= kind != BrokerKind::Chiplog;
         }
         checker::assert_no_anomaly(&history);
-        // A broker of Kafka that starts in ZooKeeper mode knows no topic until the controller's first request.
-        history.fatal_errors.retain(|(time, error)| {
-            error.rdkafka_error_code() != Some(RDKafkaErrorCode::UnknownTopic)
-                || !cluster.had_kafka_at(*time)
-        });
         assert!(
             history.fatal_errors.is_empty(),
             "{:?}",

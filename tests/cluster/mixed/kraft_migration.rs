@@ -5,6 +5,7 @@
 
 mod long {
     use std::fs;
+    use std::time::Instant;
 
     use chiplog_tests::cluster::{
         BrokerKind, Cluster, ClusterOptions, KraftQuorum, KraftQuorumOptions, METADATA_LOG,
@@ -234,12 +235,17 @@ mod long {
         /// Returns when all replicas are in sync again.
         fn restart(&mut self, id: i32, reconfigure: impl FnOnce(&mut Node)) {
             let (kind, cluster) = (self.cluster.kind(id), &mut self.cluster);
+            let begin = Instant::now();
             let figures = self.load.measure(|| {
                 cluster[id].stop();
                 reconfigure(&mut cluster[id]);
                 cluster.replace(id, kind);
                 cluster.wait_until_settled();
             });
+            if kind == BrokerKind::Kafka {
+                // In ZooKeeper mode it serves clients before the controller has told it of any topic.
+                self.load.accept_unknown_topics_since(begin);
+            }
             println!("{kind:?} restarted: {figures}");
         }
 
