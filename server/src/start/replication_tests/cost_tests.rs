@@ -161,6 +161,24 @@ fn a_further_partition_of_a_produce_request_costs_no_allocation_and_no_task() {
 }
 
 #[test]
+fn a_synced_journal_spares_each_partition_its_flush_and_costs_it_no_allocation() {
+    let settings = [("num.shards", "1"), ("log.flush.interval.messages", "1")];
+    let mut client = Client::of(TestNode::alone(MANY, &settings));
+    let directories = &client.node.shard.node.directories;
+    directories.configure_journals(engine::journal::Setting::On);
+    // Journals are created when the load has lasted. Until then each partition has a task for its flush.
+    let deadline = std::time::Instant::now() + 3 * LATE;
+    for round in 0.. {
+        let cost = client.produce(MANY, round);
+        if cost.tasks == 0 && cost.allocations < MANY as u64 / 2 {
+            assert!(round > 0, "the first round has flushes");
+            break;
+        }
+        assert!(std::time::Instant::now() < deadline, "{cost:?}");
+    }
+}
+
+#[test]
 fn an_unchanged_partition_of_a_fetch_session_costs_no_allocation_and_no_task() {
     let cost_of = |partitions| {
         let (mut client, mut session_id) = (Client::start(), 0);
