@@ -34,6 +34,7 @@ use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::disk::reserves::{self, Priority, descriptors};
+use crate::journal::replay;
 use crate::log::Log;
 use crate::open::error::LogOpenError;
 use crate::open::load::LogLoadParams;
@@ -108,6 +109,10 @@ pub enum LogDirectoryError {
         /// Its process id, if known.
         pid: Option<i32>,
     },
+    /// A partition needs a journal that may be on a disk that is not mounted. The node must not start, since it could
+    /// take that mount point for a new directory.
+    #[error(transparent)]
+    JournalAway(io::Error),
     /// A file could not be read or written.
     #[error("{}", crate::disk::error::naming(path, source))]
     Io {
@@ -173,7 +178,8 @@ impl LogDirectory {
         if !read_marker()?.0 && space::DiskSpace::of(&path).is_ok_and(|space| space.is_short()) {
             crate::append::reserve_blocks::release_all(&path);
         }
-        crate::journal::replay::replay_at_start(&path, all).map_err(io)?;
+        replay::require_at_start(&path, all).map_err(LogDirectoryError::JournalAway)?;
+        replay::replay_at_start(&path, all).map_err(io)?;
         let (clean, clean_shutdown_epoch) = read_marker()?;
         Ok(Self {
             identity: Mutex::new(identity),

@@ -102,17 +102,22 @@ pub fn replay_offline(
     replayed
 }
 
+/// A missing journal is not given up while another directory may be the mount point of a disk that is late.
+pub(crate) fn require_at_start(directory: &Path, all: &[PathBuf]) -> io::Result<()> {
+    let is_away = |it: &&PathBuf| !matches!(MetaProperties::read(it), Ok(Some(_)));
+    let Some(away) = all.iter().filter(|it| *it != directory).find(is_away) else {
+        return Ok(());
+    };
+    let advice = format!(
+        "which may be in {}. That directory is empty or cannot be read: mount its disk and start again. \
+         If the journal is lost, run `chiplog segments replay --accept-missing` with the other log directories",
+        away.display()
+    );
+    require_journals(directory, all, &advice)
+}
+
 /// Replays the journals of a locked log directory if it has any, and logs the result.
 pub(crate) fn replay_at_start(directory: &Path, all: &[PathBuf]) -> io::Result<()> {
-    let is_away = |it: &&PathBuf| !matches!(MetaProperties::read(it), Ok(Some(_)));
-    if let Some(away) = all.iter().filter(|it| *it != directory).find(is_away) {
-        let advice = format!(
-            "which may be in {}. That directory is empty or cannot be read: mount its disk and start again. \
-             If the journal is lost, run `chiplog segments replay --accept-missing` with the other log directories",
-            away.display()
-        );
-        require_journals(directory, all, &advice)?;
-    }
     if !MetaProperties::has_journal_mark(directory)? && journals_in(directory)?.is_empty() {
         return Ok(());
     }

@@ -149,7 +149,10 @@ impl Partition {
             && !exists(&journal)
             && exists(&self.path.join(marker.to_string()));
         let (kind, state) = match self.log_dir.is_damaged(marker.journal) {
-            _ if is_lost => (Kind::Missing, ", which is missing".into()),
+            _ if is_lost => (
+                Kind::Missing,
+                ", which is missing, so an unknown number of records is lost".into(),
+            ),
             Ok(true) => (Kind::Missing, ", which is damaged or incomplete".into()),
             Ok(false) => (
                 Kind::Note,

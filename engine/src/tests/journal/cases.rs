@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::ListOffsetsQuery;
-use crate::directory::LogDirectory;
+use crate::directory::{LogDirectory, LogDirectoryError};
 use crate::disk::fault::{self, InjectedDiskCallFault};
 use crate::journal::format::JournalId;
 use crate::verify::{Partition, verify};
@@ -273,8 +273,11 @@ fn a_moved_partition_waits_for_the_disk_with_its_journal() {
         let opened = all.iter().map(|it| LogDirectory::open_among(it, &all));
         opened.collect::<Result<Vec<_>, _>>()
     };
-    let error = open(&empty).unwrap_err().to_string();
-    assert!(error.contains("mount its disk"), "{error}");
+    let error = open(&empty).unwrap_err();
+    assert!(
+        matches!(error, LogDirectoryError::JournalAway(_)),
+        "{error}"
+    );
     world.directory = Some(open(&late).unwrap().remove(0));
     let log = world.load().unwrap().remove(0);
     assert_eq!(

@@ -95,13 +95,14 @@ impl ZkModeLogDirOpener {
         last_seen_zk_state::read(existing.map(|directory| &*directory.path), cluster_id)
     }
 
-    /// Creates and locks the directories. Fails if another process uses one, or if none can be used.
+    /// Creates and locks the directories. Fails if another process uses one, if a journal is away, or if none can be used.
     pub fn lock(&mut self) -> Result<(), LogDirectoriesError> {
         for found in &self.survey.directories[..self.survey.log_dirs] {
             match LogDirectory::open_among(&found.path, &self.survey.paths()) {
-                Err(error @ LogDirectoryError::InUse { .. }) => return Err(error.into()),
-                Err(error) if self.survey.log_dirs == 1 => return Err(error.into()),
-                opened => self.locked.push(opened),
+                failed @ Err(LogDirectoryError::Io { .. }) if self.survey.log_dirs > 1 => {
+                    self.locked.push(failed)
+                }
+                opened => self.locked.push(Ok(opened?)),
             }
         }
         match self.locked.iter().any(Result::is_ok) {
