@@ -220,6 +220,11 @@ impl ClientConnection {
         self.sending.get()
     }
 
+    /// The number of requests that have begun on this shard.
+    pub fn requests(&self) -> u64 {
+        self.responses.begun()
+    }
+
     /// Whether no request is in flight.
     pub fn is_idle(&self) -> bool {
         self.responses.is_empty()

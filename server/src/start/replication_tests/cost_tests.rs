@@ -1,4 +1,4 @@
-//! Counts the allocations and tasks of small requests, on a node with two shards.
+//! Counts the allocations and tasks of small requests, on a node with two shards, and the fetches of a follower.
 //!
 //! The client runs on the node's thread, but encodes and decodes outside the counted time.
 
@@ -213,4 +213,22 @@ fn an_unchanged_partition_of_a_fetch_session_costs_no_allocation_and_no_task() {
     };
     let (few, many) = (cost_of(FEW), cost_of(MANY));
     assert!(many <= few && many.tasks == 0, "{few:?}, but {many:?}");
+}
+
+#[test]
+fn an_append_costs_a_follower_one_fetch_and_no_task() {
+    run(async || {
+        let pair = Pair::start(&[("replica.fetch.wait.max.ms", "20000")]).await;
+        pair.until_in_sync().await;
+        let mut costs = Vec::new();
+        for _ in 0..ROUNDS {
+            let connections = || pair.one.connections.borrow();
+            let fetches = || connections().iter().map(|it| it.requests()).sum::<u64>();
+            let before = (fetches(), ring::tasks_spawned());
+            assert_eq!(pair.one.append(Acks::All, b"value").await, ErrorCode::None);
+            costs.push((fetches() - before.0, ring::tasks_spawned() - before.1));
+        }
+        costs.sort_unstable();
+        assert_eq!(costs[costs.len() / 2], (1, 0), "{costs:?}");
+    });
 }
