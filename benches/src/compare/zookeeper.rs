@@ -25,7 +25,10 @@ pub struct BenchZooKeeper {
 }
 
 /// A session that watches the registration of a broker.
-pub struct ZkBrokerRegistrationWatch(TcpStream);
+pub struct ZkBrokerRegistrationWatch {
+    stream: TcpStream,
+    path: String,
+}
 
 impl BenchZooKeeper {
     /// Starts a server with its data in `dir`, and waits until it accepts sessions.
@@ -57,52 +60,61 @@ impl BenchZooKeeper {
 }
 
 impl ZkBrokerRegistrationWatch {
-    /// The positions of fields in ZooKeeper's frames, after a request's id and a transaction's id.
+    /// The position of the error in a response, after a request's id and a transaction's id.
     const ERROR_AT: usize = 12;
-    const EVENT_AT: usize = 16;
 
     fn set(address: SocketAddr, path: &str) -> io::Result<Self> {
-        const EXISTS: u32 = 3;
-        let stream = TcpStream::connect(address)?;
+        let (stream, path) = (TcpStream::connect(address)?, path.to_owned());
         stream.set_read_timeout(Some(Duration::from_millis(WATCH_TIMEOUT_MS.into())))?;
-        let mut watch = Self(stream);
+        let mut watch = Self { stream, path };
         // Version and last transaction; timeout; no session, no password, not read-only.
         watch.send(&[&[0; 12], &WATCH_TIMEOUT_MS.to_be_bytes(), &[0; 13]])?;
         watch.receive()?;
-        // The request's id, its type and the path; with a watch.
-        let head = [1, EXISTS, path.len() as u32].map(u32::to_be_bytes);
-        watch.send(&[head.as_flattened(), path.as_bytes(), &[1]])?;
-        watch.expect_field(Self::ERROR_AT, 0)?;
-        Ok(watch)
+        match watch.exists()? {
+            true => Ok(watch),
+            false => Err(io::Error::other("the broker is not registered")),
+        }
     }
 
     /// Waits until the znode is deleted, and returns that time.
     pub fn wait_for_deletion(mut self) -> Result<Nanos> {
-        const NODE_DELETED: u32 = 2;
-        let deleted = self.expect_field(Self::EVENT_AT, NODE_DELETED);
-        deleted.context("waiting for the end of a broker's session")?;
-        Ok(Nanos::now())
+        // A watch ends with any change, and chiplog writes a registration again before it removes it.
+        let mut wait = || loop {
+            self.receive()?;
+            let changed_at = Nanos::now();
+            if !self.exists()? {
+                return io::Result::Ok(changed_at);
+            }
+        };
+        wait().context("waiting for the end of a broker's session")
     }
 
-    fn send(&mut self, fields: &[&[u8]]) -> io::Result<()> {
-        let body = fields.concat();
-        self.0
-            .write_all(&[&(body.len() as u32).to_be_bytes(), &body[..]].concat())
-    }
-
-    fn expect_field(&mut self, at: usize, value: u32) -> io::Result<()> {
+    /// Also watches the znode until its next change.
+    fn exists(&mut self) -> io::Result<bool> {
+        const EXISTS: u32 = 3;
+        const NO_NODE: i32 = -101;
+        // The request's id, its type and the path; with a watch.
+        let head = [1, EXISTS, self.path.len() as u32].map(u32::to_be_bytes);
+        self.send(&[head.as_flattened(), self.path.as_bytes(), &[1]])?;
         let frame = self.receive()?;
-        match frame.get(at..at + 4) == Some(&value.to_be_bytes()) {
-            true => Ok(()),
-            false => Err(io::Error::other(format!("ZooKeeper sent {frame:02x?}"))),
+        let error = frame.get(Self::ERROR_AT..).and_then(<[u8]>::first_chunk);
+        match error.map(|it| i32::from_be_bytes(*it)) {
+            Some(0) => Ok(true),
+            Some(NO_NODE) => Ok(false),
+            _ => Err(io::Error::other(format!("ZooKeeper sent {frame:02x?}"))),
         }
+    }
+
+    fn send(&self, fields: &[&[u8]]) -> io::Result<()> {
+        let body = fields.concat();
+        (&self.stream).write_all(&[&(body.len() as u32).to_be_bytes(), &body[..]].concat())
     }
 
     fn receive(&mut self) -> io::Result<Vec<u8>> {
         let mut length = [0; 4];
-        self.0.read_exact(&mut length)?;
+        self.stream.read_exact(&mut length)?;
         let mut frame = vec![0; u32::from_be_bytes(length) as usize];
-        self.0.read_exact(&mut frame)?;
+        self.stream.read_exact(&mut frame)?;
         Ok(frame)
     }
 }
