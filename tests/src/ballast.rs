@@ -6,6 +6,7 @@ use std::path::Path;
 use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 
 use crate::node::Node;
+use crate::state::{SOON, reach};
 
 /// The file.
 #[derive(Debug)]
@@ -16,8 +17,11 @@ impl Ballast {
     /// groups and transactions then.
     pub fn fill(node: &Node, directory: &Path) -> Ballast {
         let ballast = Ballast(File::create(directory.join("ballast")).expect("writable"));
-        ballast.leave(1 << 20);
-        node.wait_for_line(&["the disk is full"]);
+        // The node may still free the space of segments that it has deleted.
+        reach("the node logs that the disk is full", SOON, || {
+            ballast.leave(1 << 20);
+            node.output().contains("the disk is full").then_some(())
+        });
         ballast
     }
 
