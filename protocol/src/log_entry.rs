@@ -33,6 +33,7 @@ pub struct LegacyMessageView<'a> {
 
 impl<'a> BatchOrLegacyMessage<'a> {
     /// The entry at the start of `bytes`.
+    #[inline]
     pub fn first_of(bytes: &'a [u8]) -> Result<Self, BatchError> {
         match BatchView::first_of(bytes) {
             Err(BatchError::OtherMagic(0 | 1)) => {

@@ -14,7 +14,7 @@ pub(crate) mod element;
 mod elements;
 mod encode;
 pub(crate) mod owned;
-mod varint;
+pub(crate) mod varint;
 
 pub use decode::{TaggedFieldsReader, WireDecoder};
 pub use elements::{LazilyDecodedWireArray, WireArrayElementIter};

@@ -220,6 +220,7 @@ pub struct BatchHeader {
 
 impl BatchHeader {
     /// Parses the header at the start of `bytes`, which need not contain the records.
+    #[inline]
     pub fn parse(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         let Some(header) = bytes.first_chunk::<BATCH_OVERHEAD>() else {
             return Err(Self::explain_short(bytes));
@@ -306,6 +307,7 @@ impl BatchHeader {
 
     /// The sequence number of the last record; -1 if the producer is not idempotent.
     #[must_use]
+    #[inline]
     pub const fn last_sequence(&self) -> i32 {
         if self.base_sequence < 0 {
             return -1;
@@ -324,14 +326,17 @@ impl BatchHeader {
     }
 }
 
+#[inline]
 fn i16_at(header: &[u8; BATCH_OVERHEAD], at: usize) -> i16 {
     i16::from_be_bytes([header[at], header[at + 1]])
 }
 
+#[inline]
 fn i32_at(header: &[u8; BATCH_OVERHEAD], at: usize) -> i32 {
     i32::from_be_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]])
 }
 
+#[inline]
 fn i64_at(header: &[u8; BATCH_OVERHEAD], at: usize) -> i64 {
     i64::from(i32_at(header, at)) << 32 | i64::from(i32_at(header, at + 4) as u32)
 }

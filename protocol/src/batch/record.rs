@@ -2,7 +2,7 @@
 
 use super::{BatchError, BatchHeader, TimestampType};
 use crate::ids::{Offset, TimestampMs};
-use crate::wire::WireDecoder;
+use crate::wire::varint::{split_unsigned, unzigzag32, unzigzag64};
 
 /// The minimum size of a record: its length, attributes, two deltas, two lengths and the header
 /// count.
@@ -52,11 +52,12 @@ impl<'a> Iterator for RecordHeaders<'a> {
         if self.left == 0 {
             return None;
         }
-        let mut decoder = WireDecoder::new(self.bytes);
-        let (name, value) =
-            read_header(&mut decoder).expect("headers are checked with their record");
+        let mut fields = Fields(self.bytes);
+        let (name, value) = fields
+            .header()
+            .expect("headers are checked with their record");
         self.left -= 1;
-        self.bytes = decoder.rest();
+        self.bytes = fields.0;
         Some((std::str::from_utf8(name).unwrap_or("\u{fffd}"), value))
     }
 }
@@ -79,6 +80,7 @@ pub struct RecordIter<'a> {
 }
 
 impl<'a> RecordIter<'a> {
+    #[inline]
     pub(super) fn new(header: &BatchHeader, records: &'a [u8]) -> Self {
         let append_time = match header.attributes.timestamp_type() {
             TimestampType::CreateTime => None,
@@ -107,48 +109,43 @@ impl<'a> RecordIter<'a> {
     /// The size of the largest remaining record without its length, up to the first one that is truncated.
     #[must_use]
     pub fn largest_bytes(&self) -> usize {
-        let (mut decoder, mut largest) = (WireDecoder::new(self.rest), 0);
-        while decoder.remaining() > 0 && decoder.status().is_ok() {
-            let len = usize::try_from(decoder.varint()).unwrap_or(usize::MAX);
-            largest = largest.max(decoder.take(len).len());
-        }
-        largest
+        let mut records = Fields(self.rest);
+        let all = std::iter::from_fn(|| records.bytes().flatten());
+        all.map(<[u8]>::len).max().unwrap_or(0)
     }
 
-    #[inline]
+    #[inline(always)]
     fn read(&mut self) -> Result<RecordView<'a>, &'static str> {
-        let mut decoder = WireDecoder::new(self.rest);
-        let len = usize::try_from(decoder.varint()).map_err(|_| "its length is negative")?;
-        let body = decoder.take(len);
-        if decoder.status().is_err() {
-            return Err("it is truncated");
-        }
-        self.rest = decoder.rest();
+        const TOO_SHORT: &str = "its fields exceed its length";
+        let mut records = Fields(self.rest);
+        let body = records.bytes().ok_or("it is truncated")?;
+        let body = body.ok_or("its length is negative")?;
+        self.rest = records.0;
 
-        let mut decoder = WireDecoder::new(body);
-        decoder.i8();
-        let timestamp_delta = decoder.varlong();
-        let offset_delta = decoder.varint();
+        let (_attributes, fields) = body.split_first().ok_or(TOO_SHORT)?;
+        let mut fields = Fields(fields);
+        let timestamp_delta = fields.varlong().ok_or(TOO_SHORT)?;
+        let offset_delta = fields.varint().ok_or(TOO_SHORT)?;
         let follows =
             offset_delta > self.offset_delta_last && offset_delta <= self.offset_delta_max;
         if self.checks_offsets && !follows {
             return Err("its offset is out of order, or beyond the batch");
         }
         self.offset_delta_last = offset_delta;
-        let key = read_bytes(&mut decoder);
-        let value = read_bytes(&mut decoder);
-        let count = decoder.varint();
-        if decoder.status().is_err() || count < 0 || count as usize > decoder.remaining() / 2 {
-            return Err("its fields exceed its length");
+        let key = fields.bytes().ok_or(TOO_SHORT)?;
+        let value = fields.bytes().ok_or(TOO_SHORT)?;
+        let count = fields.varint().ok_or(TOO_SHORT)?;
+        if count < 0 || count as usize > fields.0.len() / 2 {
+            return Err(TOO_SHORT);
         }
         let headers = RecordHeaders {
             left: count,
-            bytes: decoder.rest(),
+            bytes: fields.0,
         };
         for _ in 0..count {
-            read_header(&mut decoder)?;
+            fields.header()?;
         }
-        if decoder.remaining() > 0 {
+        if !fields.0.is_empty() {
             return Err("it is longer than its fields");
         }
         Ok(RecordView {
@@ -166,7 +163,7 @@ impl<'a> RecordIter<'a> {
 impl<'a> Iterator for RecordIter<'a> {
     type Item = Result<RecordView<'a>, BatchError>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         let index = self.index;
         let fail = |what| Some(Err(BatchError::InvalidRecord { index, what }));
@@ -189,19 +186,39 @@ impl<'a> Iterator for RecordIter<'a> {
     }
 }
 
-#[inline]
-fn read_bytes<'a>(decoder: &mut WireDecoder<'a>) -> Option<&'a [u8]> {
-    let len = usize::try_from(decoder.varint()).ok()?;
-    Some(decoder.take(len))
-}
+/// The bytes that are left. Unlike a `WireDecoder` they stay in registers. A method returns `None` if its value is
+/// truncated or too long.
+struct Fields<'a>(&'a [u8]);
 
-fn read_header<'a>(
-    decoder: &mut WireDecoder<'a>,
-) -> Result<(&'a [u8], Option<&'a [u8]>), &'static str> {
-    let name = read_bytes(decoder).ok_or("a header has no name")?;
-    let value = read_bytes(decoder);
-    if decoder.status().is_err() {
-        return Err("a header is truncated");
+impl<'a> Fields<'a> {
+    #[inline(always)]
+    fn varint(&mut self) -> Option<i32> {
+        let value;
+        (value, self.0) = split_unsigned(self.0, 32).ok()?;
+        Some(unzigzag32(value as u32))
     }
-    Ok((name, value))
+
+    #[inline(always)]
+    fn varlong(&mut self) -> Option<i64> {
+        let value;
+        (value, self.0) = split_unsigned(self.0, 64).ok()?;
+        Some(unzigzag64(value))
+    }
+
+    /// A length and that many bytes. With a negative length they are null.
+    #[inline(always)]
+    fn bytes(&mut self) -> Option<Option<&'a [u8]>> {
+        match usize::try_from(self.varint()?) {
+            Ok(len) => self.0.split_off(..len).map(Some),
+            Err(_) => Some(None),
+        }
+    }
+
+    #[inline]
+    fn header(&mut self) -> Result<(&'a [u8], Option<&'a [u8]>), &'static str> {
+        const TRUNCATED: &str = "a header is truncated";
+        let name = self.bytes().ok_or(TRUNCATED)?;
+        let name = name.ok_or("a header has no name")?;
+        Ok((name, self.bytes().ok_or(TRUNCATED)?))
+    }
 }

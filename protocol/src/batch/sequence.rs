@@ -4,12 +4,14 @@ const MODULUS: i64 = 1 << 31;
 
 /// The sequence number `distance` records after `sequence`, or before it if `distance` is negative.
 #[must_use]
+#[inline]
 pub const fn sequence_after(sequence: i32, distance: i32) -> i32 {
     (sequence as i64 + distance as i64).rem_euclid(MODULUS) as i32
 }
 
 /// The sequence number of the last record of a batch.
 #[must_use]
+#[inline]
 pub const fn last_sequence(base_sequence: i32, last_offset_delta: i32) -> i32 {
     sequence_after(base_sequence, last_offset_delta)
 }

@@ -67,6 +67,7 @@ pub struct BatchView<'a> {
 
 impl<'a> BatchView<'a> {
     /// The batch at the start of `bytes`, which may contain more batches.
+    #[inline]
     pub fn first_of(bytes: &'a [u8]) -> Result<BatchView<'a>, BatchError> {
         let header = BatchHeader::parse(bytes)?;
         match bytes.get(..header.size()) {
@@ -80,6 +81,7 @@ impl<'a> BatchView<'a> {
 
     /// The records as they are stored, which may be compressed.
     #[must_use]
+    #[inline]
     pub fn payload(&self) -> &'a [u8] {
         &self.bytes[RECORDS_AT..]
     }
@@ -91,6 +93,7 @@ impl<'a> BatchView<'a> {
 
     /// The CRC of the content, to be compared with the one in the header.
     #[must_use]
+    #[inline]
     pub fn computed_crc(&self) -> u32 {
         crate::checksum::crc32c(&self.bytes[CRC_COVERS_FROM..])
     }
@@ -98,6 +101,7 @@ impl<'a> BatchView<'a> {
     /// Checks length, magic, CRC, compression type and counts, without decompressing. The CRC is
     /// checked before the fields that it covers, so damaged fields are reported as damage. All
     /// batches of an undamaged log pass, including compacted ones.
+    #[inline]
     pub fn validate_relaxed(&self) -> Result<(), BatchError> {
         let header = &self.header;
         let computed = self.computed_crc();
@@ -129,6 +133,7 @@ impl<'a> BatchView<'a> {
 
     /// Checks what a client may send beyond that: offsets without gaps, at least one record, no
     /// control records, a sequence number if there is a producer id. Does not compute the CRC.
+    #[inline]
     pub fn validate_from_client(&self) -> Result<(), BatchError> {
         let header = &self.header;
         let reject = |why| Err(BatchError::NotFromClient(why));
@@ -148,6 +153,7 @@ impl<'a> BatchView<'a> {
     }
 
     /// The records. Compressed ones are decompressed into `scratch`, up to `limit` bytes.
+    #[inline]
     pub fn records_in<'s>(
         &self,
         scratch: &'s mut Vec<u8>,
@@ -189,6 +195,7 @@ impl<'a> BatchView<'a> {
     /// The bytes up to the CRC with a new base offset and leader epoch. Followed by
     /// `bytes[PATCHED_LEN..]` they are a valid batch with the same CRC.
     #[must_use]
+    #[inline]
     pub fn patched_prefix(
         &self,
         base_offset: Offset,

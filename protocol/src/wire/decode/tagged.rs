@@ -34,7 +34,14 @@ impl WireDecoder<'_> {
 
     /// The next tag, whose value the caller reads or [skips](Self::skip_tag); `None` after the last
     /// one.
+    #[inline]
     pub fn next_tag(&mut self, tags: &mut TaggedFieldsReader) -> Option<u32> {
+        let has_ended = tags.left == 0 && self.rest.len() == tags.end;
+        (!has_ended).then(|| self.read_tag(tags))?
+    }
+
+    #[inline(never)]
+    fn read_tag(&mut self, tags: &mut TaggedFieldsReader) -> Option<u32> {
         if self.rest.len() != tags.end {
             self.fail(DecodeError::TagSize);
         }
