@@ -116,6 +116,7 @@ impl Log {
     }
 
     /// The first half of [`Log::enqueue`], which never takes long. See [`crate::UnvalidatedAppend::run`] for `now`.
+    #[inline]
     pub fn check(
         &self,
         append: AppendRequest,
@@ -126,6 +127,7 @@ impl Log {
     }
 
     /// The second half of [`Log::enqueue`].
+    #[inline]
     pub fn enqueue_checked(&mut self, append: QueuedAppend) -> Result<(), AppendError> {
         self.require_online()?;
         self.queue.push(append, self.config.queued_bytes_max)
@@ -134,7 +136,6 @@ impl Log {
     /// Begins to load what an append reaches through pointers ([`ring::prefetch`]).
     pub fn prefetch_for_append(&self) {
         let active = &self.segments.active;
-        prefetch::value(&*self.config);
         self.queue.prefetch();
         prefetch::end(self.epochs.entries().last());
         match self.journaling.attachment() {
@@ -149,18 +150,19 @@ impl Log {
         let active = &self.segments.active;
         (self.in_flight.iter()).for_each(|it| prefetch::value(&**it));
         active.recent.prefetch();
-        active.offset_index.prefetch();
-        active.time_index.prefetch();
-        prefetch::value(&*self.config);
+        if active.rule.is_entry_due() {
+            active.offset_index.prefetch();
+            active.time_index.prefetch();
+        }
     }
 
     /// The same for [`Log::read_tail`].
     pub fn prefetch_for_read(&self) {
-        prefetch::value(&self.config.tiering);
         self.segments.active.recent.prefetch();
         self.segments.active.file.tail().prefetch();
     }
 
+    #[inline]
     fn require_online(&self) -> Result<(), AppendError> {
         match self.health.failure() {
             Some(reason) => Err(AppendError::Offline(reason.to_string())),
@@ -201,6 +203,7 @@ impl Log {
     }
 
     /// The high watermark has increased: transactions that ended below it are complete.
+    #[inline]
     pub fn on_high_watermark(&mut self, high_watermark: Offset) {
         self.producers.on_high_watermark(high_watermark);
     }
@@ -292,6 +295,7 @@ impl Log {
     }
 
     /// The offset up to which `read_committed` consumers may read.
+    #[inline]
     pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
         let unstable = self.producers.first_unstable(high_watermark);
         let stable = unstable.map_or(high_watermark, |offset| offset.max(self.log_start));
@@ -341,6 +345,7 @@ impl Log {
     }
 
     /// Whether the log is offline because its log directory failed.
+    #[inline]
     pub fn is_offline(&self) -> bool {
         self.health.failure().is_some()
     }
@@ -357,6 +362,7 @@ impl Log {
     }
 
     /// Panics if the offsets are not in order.
+    #[inline]
     pub(crate) fn assert_order(&self) {
         let (start, point, end) = (self.log_start, self.recovery_point, self.log_end);
         assert!(

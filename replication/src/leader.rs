@@ -291,6 +291,7 @@ impl Leader {
     }
 
     /// Rejects a write with acks=all, before it is appended, while too few replicas are in sync.
+    #[inline]
     pub fn require_in_sync(&self) -> Result<(), ErrorCode> {
         match self.has_min_insync(self.isr.committed().len()) {
             true => Ok(()),
@@ -301,6 +302,7 @@ impl Leader {
     /// The outcome of a write with acks=all whose last record is before `end`; none while it is not
     /// committed. The high watermark stops below `min.insync.replicas`, so NOT_ENOUGH_REPLICAS_AFTER_APPEND is
     /// for records that were committed before, such as a repeated batch, and after [`Leader::lead_alone`].
+    #[inline]
     pub fn outcome(&self, end: Offset) -> Option<Result<(), ErrorCode>> {
         let is_committed = self.high_watermark >= end || cfg!(feature = "bug-early-ack");
         is_committed.then(|| match self.has_min_insync(self.isr.len_max()) {

@@ -6,7 +6,7 @@
 //! the old one.
 
 use crate::append::check_batches_and_enqueue::{
-    QueuedAppend, QueuedLogAppendBatch, TimestampCheck,
+    AppendQueue, QueuedAppend, QueuedLogAppendBatch, TimestampCheck,
 };
 use crate::append::in_flight::InFlightWrite;
 use crate::append::write::PlannedLogWrite;
@@ -31,8 +31,8 @@ use std::rc::Rc;
 /// The write under construction.
 struct LogWriteBuilder<'a> {
     log: &'a mut Log,
-    in_flight: Box<InFlightWrite>,
-    pieces: LogWriteBuffers,
+    in_flight: &'a mut InFlightWrite,
+    pieces: &'a mut LogWriteBuffers,
     target: PlannedEnd,
 }
 
@@ -75,19 +75,21 @@ impl Log {
         if self.in_flight.is_some() || self.queue.is_empty() {
             return None;
         }
-        let in_flight = InFlightWrite::begin(self.log_end, now);
+        let mut in_flight = InFlightWrite::begin(self.log_end, now);
         let target = PlannedEnd::of(self);
         let mut pieces = LogWriteBuffers::default();
         pieces.is_for_tail = self.segments.active.file.tail().wants(self.queue.bytes());
         pieces.is_for_journal = journal.is_some();
+        // The builder reads the appends in place.
+        let mut queue = std::mem::take(&mut self.queue);
         let mut assembly = LogWriteBuilder {
-            pieces,
+            pieces: &mut pieces,
             log: self,
-            in_flight,
+            in_flight: &mut in_flight,
             target,
         };
-        assembly.take_all();
-        let (mut in_flight, pieces) = (assembly.in_flight, assembly.pieces);
+        assembly.take_all(&mut queue);
+        self.queue = queue;
         let write = PlannedLogWrite::new(self, &mut in_flight, pieces, journal);
         self.in_flight = Some(in_flight);
         Some(write)
@@ -119,13 +121,13 @@ impl PlannedEnd {
 }
 
 impl LogWriteBuilder<'_> {
-    fn take_all(&mut self) {
+    fn take_all(&mut self, queue: &mut AppendQueue) {
         let (mut bytes, of_log) = (0, Priority::of(&self.log.topic_partition.topic));
-        while let Some(append) = self.log.queue.front() {
+        while let Some(append) = queue.front() {
             if bytes > 0 && bytes + append.bytes.len() > self.log.config.write_bytes_max {
                 break;
             }
-            if self.log.search_needed_before().is_some() {
+            if self.log.search_needed_before(append).is_some() {
                 break;
             }
             let rolls = self.must_roll_for(append);
@@ -141,33 +143,32 @@ impl LogWriteBuilder<'_> {
                 0 => priority,
                 _ => priority.min(self.in_flight.priority),
             };
-            let append = self.log.queue.pop().expect("the queue has a front");
-            let token = append.token;
             let outcome = match self.log.health.failure() {
                 Some(reason) => Err(AppendError::Offline(reason.to_string())),
                 None => self.take(append, rolls, &mut bytes),
             };
-            self.in_flight.outcomes.push((token, outcome));
+            self.in_flight.outcomes.push((append.token, outcome));
+            queue.pop();
         }
     }
 
     fn take(
         &mut self,
-        append: QueuedAppend,
+        append: &QueuedAppend,
         rolls: bool,
         bytes: &mut usize,
     ) -> Result<LogAppendInfo, AppendError> {
-        let first = self.first_offset(&append)?;
-        self.check_times(&append)?;
-        if let Some(duplicate) = self.duplicate(&append) {
+        let first = self.first_offset(append)?;
+        self.check_times(append)?;
+        if let Some(duplicate) = self.duplicate(append) {
             return Ok(duplicate);
         }
-        self.stage_producers(&append, first)?;
+        self.stage_producers(append, first)?;
         if rolls {
-            self.roll_to(self.segment_base(&append, first));
+            self.roll_to(self.segment_base(append, first));
         }
         *bytes += append.bytes.len();
-        Ok(self.assign_offsets(&append, first))
+        Ok(self.assign_offsets(append, first))
     }
 
     /// The offset of the append's first record.
@@ -175,7 +176,7 @@ impl LogWriteBuilder<'_> {
         if append.origin != AppendOrigin::Leader {
             return Ok(self.in_flight.next_offset);
         }
-        let found = append.first.header.base_offset;
+        let found = append.first().header.base_offset;
         if found < self.in_flight.next_offset {
             let log_end = self.in_flight.next_offset;
             return Err(AppendError::UnexpectedOffset { found, log_end });
@@ -188,7 +189,7 @@ impl LogWriteBuilder<'_> {
             return Ok(());
         }
         let config = &self.log.config;
-        let batch = &append.first;
+        let batch = append.first();
         let max = batch.header.max_timestamp;
         let (min, max) = match batch.times {
             TimestampCheck::Header => (max, max),
@@ -215,7 +216,7 @@ impl LogWriteBuilder<'_> {
 
     /// The original append, if a client's batch is already in the log or in this write.
     fn duplicate(&self, append: &QueuedAppend) -> Option<LogAppendInfo> {
-        let header = &append.first.header;
+        let header = &append.first().header;
         if !append.origin.is_client() || !header.has_producer() {
             return None;
         }
@@ -235,7 +236,7 @@ impl LogWriteBuilder<'_> {
     /// Only replicas append several batches at once, and their rules reject none.
     fn stage_producers(&mut self, append: &QueuedAppend, first: Offset) -> Result<(), AppendError> {
         let mut next = first;
-        for batch in append.batches() {
+        for batch in &append.batches {
             let offset = match append.origin {
                 AppendOrigin::Leader => batch.header.base_offset,
                 _ => next,
@@ -300,7 +301,7 @@ impl LogWriteBuilder<'_> {
             .sets_append_time(append.origin)
             .then_some(self.in_flight.now);
         let mut next = first;
-        for batch in append.batches() {
+        for batch in &append.batches {
             let header = &batch.header;
             let base_offset = if stamps { next } else { header.base_offset };
             let mut epoch = header.leader_epoch;
@@ -373,6 +374,7 @@ impl LogWriteBuilder<'_> {
     }
 
     /// A message of format 0 or 1 has no epoch, and would count as one of the epoch before it.
+    #[cold]
     fn clear_epochs(&mut self) {
         let known = self.in_flight.epochs.as_ref().unwrap_or(&self.log.epochs);
         if known.latest().is_some() {
@@ -405,7 +407,8 @@ impl LogWriteBuilder<'_> {
             return false;
         }
         let timestamps = append
-            .batches()
+            .batches
+            .iter()
             .map(|b| self.timestamp_of(b, append.origin));
         let timestamp = timestamps.max().expect("an append has a batch");
         let active = &self.log.segments.active;
@@ -422,23 +425,24 @@ impl LogWriteBuilder<'_> {
 
     fn last_offset(&self, append: &QueuedAppend) -> Offset {
         if append.origin == AppendOrigin::Leader {
-            let last = append.rest.last().unwrap_or(&append.first);
+            let last = append.batches.last().expect("an append has a batch");
             return last.header.last_offset();
         }
         let records = |b: &QueuedLogAppendBatch| i64::from(b.header.last_offset_delta) + 1;
-        self.in_flight.next_offset + append.batches().map(records).sum::<i64>() - 1
+        self.in_flight.next_offset + append.batches.iter().map(records).sum::<i64>() - 1
     }
 
     /// The base offset of a segment that begins with the append. A compressed message of format 0
     /// or 1 has only its last offset in `first`, and may begin right at the log's end.
     fn segment_base(&self, append: &QueuedAppend, first: Offset) -> Offset {
-        if !append.first.is_legacy {
+        if !append.first().is_legacy {
             return first;
         }
         let lowest = self.last_offset(append) - i64::from(i32::MAX);
         self.in_flight.next_offset.max(lowest)
     }
 
+    #[cold]
     fn roll_to(&mut self, base_offset: Offset) {
         let config = &self.log.config;
         self.in_flight.rolls_to = Some(base_offset);

@@ -7,7 +7,7 @@
 use crate::append::AppendError::{Corrupt, InvalidRecord};
 use crate::append::record_rules::BatchTimestampRange;
 use crate::append::up_conversion::LegacyRecordSet;
-use crate::append::validate_and_convert::UnvalidatedAppend;
+use crate::append::validate_and_convert::{UnvalidatedAppend, Validation, validate_if_small};
 use crate::append::{AppendError, AppendOrigin, AppendRequest, record_rules};
 use crate::config::{BatchValidationLevel, LogConfig};
 use crate::disk::reserves::Priority;
@@ -16,7 +16,8 @@ use bytes::Bytes;
 use protocol::batch::control::EndTransactionMarker;
 use protocol::batch::{BatchError, BatchHeader, BatchView};
 use protocol::ids::{LeaderEpoch, TimestampMs};
-use protocol::log_entry::{BatchOrLegacyMessage, LegacyMessageView};
+use protocol::log_entry::BatchOrLegacyMessage;
+use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -60,9 +61,8 @@ pub struct QueuedAppend {
     pub(crate) bytes: Bytes,
     pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) origin: AppendOrigin,
-    pub(crate) first: QueuedLogAppendBatch,
-    /// Further batches: clients send none.
-    pub(crate) rest: Vec<QueuedLogAppendBatch>,
+    /// There is at least one. Clients send no more.
+    pub(crate) batches: SmallVec<[QueuedLogAppendBatch; 1]>,
 }
 
 /// The queued appends in order of arrival, limited in bytes.
@@ -83,75 +83,72 @@ impl QueuedAppend {
         {
             return UnvalidatedAppend::of_legacy(set, config, now);
         }
-        let queued = Self::check_batches(append, config)?;
-        UnvalidatedAppend::of_batch(queued, config, now)
+        let mut queued = Self::without_batches(append);
+        queued.check_batches(config)?;
+        Ok(match validate_if_small(&mut queued, config, now)? {
+            Validation::Done => AppendCheckOutcome::Ready(queued),
+            Validation::TakesLong => UnvalidatedAppend::of_batch(queued, config),
+        })
+    }
+
+    pub(super) fn without_batches(append: AppendRequest) -> Self {
+        Self {
+            token: append.token,
+            bytes: append.batches,
+            leader_epoch: append.leader_epoch,
+            origin: append.origin,
+            batches: SmallVec::new(),
+        }
     }
 
     /// What it gets of a full disk's reserve, in a log with this priority.
     pub(crate) fn priority(&self, of_log: Priority) -> Priority {
         if self.origin == AppendOrigin::TransactionStart {
             Priority::Coordinator
-        } else if self.batches().all(|it| it.end.is_some()) {
+        } else if self.batches.iter().all(|it| it.end.is_some()) {
             of_log.max(Priority::TransactionEnd)
         } else {
             of_log
         }
     }
 
-    fn check_batches(append: AppendRequest, config: &LogConfig) -> Result<Self, AppendError> {
-        let (bytes, origin) = (append.batches, append.origin);
-        let mut batches = BatchOrLegacyMessage::all(&bytes);
-        let mut start = 0;
-        let mut next = || {
-            let batch = batches.next()?;
-            let checked = batch.map_err(to_append_error).and_then(|batch| {
-                let queued = match batch {
-                    BatchOrLegacyMessage::Batch(batch) => {
-                        check_batch(&batch, start, origin, config)?
-                    }
-                    BatchOrLegacyMessage::Message(message) => {
-                        check_message(&message, start, origin)?
-                    }
-                };
-                start += batch.bytes().len() as u32;
-                Ok(queued)
-            });
-            Some(checked)
-        };
-        let first = next().ok_or(InvalidRecord("the request has no record batch"))??;
-        let mut rest = Vec::new();
-        let mut last = first.header.last_offset();
-        while let Some(batch) = next() {
-            let batch = batch?;
-            if !matches!(origin, AppendOrigin::Leader | AppendOrigin::Raft) {
-                return Err(InvalidRecord("the request has more than one record batch"));
+    fn check_batches(&mut self, config: &LogConfig) -> Result<(), AppendError> {
+        let (origin, mut start) = (self.origin, 0);
+        while start < self.bytes.len() {
+            let rest = &self.bytes[start..];
+            let batch = match BatchView::first_of(rest) {
+                Ok(batch) => check_batch(&batch, start as u32, origin, config)?,
+                Err(_) => check_message(rest, start as u32, origin)?,
+            };
+            if let Some(last) = self.batches.last() {
+                if !matches!(origin, AppendOrigin::Leader | AppendOrigin::Raft) {
+                    return Err(InvalidRecord("the request has more than one record batch"));
+                }
+                if origin == AppendOrigin::Leader
+                    && batch.header.base_offset <= last.header.last_offset()
+                {
+                    return Err(InvalidRecord("the batches' offsets do not increase"));
+                }
             }
-            if origin == AppendOrigin::Leader && batch.header.base_offset <= last {
-                return Err(InvalidRecord("the batches' offsets do not increase"));
-            }
-            last = batch.header.last_offset();
-            rest.push(batch);
+            start += batch.header.size();
+            self.batches.push(batch);
         }
-        drop(batches);
-        if origin == AppendOrigin::Leader && relative(last, first.header.base_offset).is_none() {
+        let (Some(first), Some(last)) = (self.batches.first(), self.batches.last()) else {
+            return Err(InvalidRecord("the request has no record batch"));
+        };
+        let span = || relative(last.header.last_offset(), first.header.base_offset);
+        if origin == AppendOrigin::Leader && span().is_none() {
             return Err(InvalidRecord(
                 "the offsets span more than a segment can hold",
             ));
         }
-        Ok(Self {
-            token: append.token,
-            bytes,
-            leader_epoch: append.leader_epoch,
-            origin,
-            first,
-            rest,
-        })
+        Ok(())
     }
 
     /// Rejects an append larger than a segment. Exception: a single batch from the leader, since
     /// the leader has stored it.
     pub(crate) fn require_segment(&self, config: &LogConfig) -> Result<(), AppendError> {
-        let is_kept = self.origin == AppendOrigin::Leader && self.rest.is_empty();
+        let is_kept = self.origin == AppendOrigin::Leader && self.batches.len() == 1;
         if is_kept || self.bytes.len() <= config.segment_bytes_max as usize {
             return Ok(());
         }
@@ -161,8 +158,8 @@ impl QueuedAppend {
         })
     }
 
-    pub(crate) fn batches(&self) -> impl Iterator<Item = &QueuedLogAppendBatch> {
-        std::iter::once(&self.first).chain(&self.rest)
+    pub(crate) fn first(&self) -> &QueuedLogAppendBatch {
+        &self.batches[0]
     }
 
     /// The bytes of one of the append's batches.
@@ -177,6 +174,7 @@ impl QueuedAppend {
 
 impl AppendQueue {
     /// Queues an append, or rejects it if the queue is full. An empty queue accepts any size.
+    #[inline]
     pub(crate) fn push(
         &mut self,
         append: QueuedAppend,
@@ -195,13 +193,13 @@ impl AppendQueue {
         self.appends.front()
     }
 
-    pub(crate) fn pop(&mut self) -> Option<QueuedAppend> {
-        let append = self.appends.pop_front()?;
-        self.bytes -= append.bytes.len();
-        if self.appends.is_empty() {
-            self.appends.clear(); // The next one gets the first place, which is in the cache.
+    /// Drops the front.
+    pub(crate) fn pop(&mut self) {
+        self.bytes -= self.appends[0].bytes.len();
+        match self.appends.len() {
+            1 => self.appends.clear(), // The next one gets the first place, which is in the cache.
+            _ => drop(self.appends.pop_front()),
         }
-        Some(append)
     }
 
     pub(crate) fn prefetch(&self) {
@@ -255,12 +253,18 @@ fn check_batch(
     })
 }
 
-/// Only a leader's log has messages of formats 0 and 1. Those of clients are converted before.
+/// For `bytes` that do not begin with a whole batch. Only a leader's log has messages of formats 0 and 1. Those of clients
+/// are converted before.
+#[cold]
 fn check_message(
-    message: &LegacyMessageView<'_>,
+    bytes: &[u8],
     start: u32,
     origin: AppendOrigin,
 ) -> Result<QueuedLogAppendBatch, AppendError> {
+    let entry = BatchOrLegacyMessage::first_of(bytes).map_err(to_append_error)?;
+    let BatchOrLegacyMessage::Message(message) = entry else {
+        unreachable!("it is no batch")
+    };
     if origin != AppendOrigin::Leader {
         return Err(AppendError::UnsupportedFormat(message.magic()));
     }
@@ -310,6 +314,7 @@ fn validate(batch: &BatchView<'_>) -> Result<(), AppendError> {
 }
 
 /// Translates an error of the batch format.
+#[cold]
 pub(crate) fn to_append_error(error: BatchError) -> AppendError {
     match error {
         BatchError::Truncated { .. } => Corrupt("the batch is truncated"),

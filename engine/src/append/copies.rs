@@ -19,7 +19,7 @@ const KEPT_BYTES_MAX: usize = 8 << 20;
 /// The number of unused chunks that are not freed at once.
 const SPARE_CHUNKS: usize = 4;
 /// During a longer copy the CPU loads ahead by itself.
-const PREFETCHED_BYTES_MAX: usize = 512;
+const PREFETCHED_BYTES_MAX: usize = 4096;
 
 thread_local! {
     static COPIES: RefCell<Copies> = RefCell::new(Copies::new());

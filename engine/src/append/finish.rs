@@ -113,6 +113,7 @@ impl Log {
         }
     }
 
+    #[cold]
     fn reject(
         &mut self,
         in_flight: &mut InFlightWrite,
@@ -148,6 +149,7 @@ impl Log {
         }
     }
 
+    #[cold]
     fn finish_roll(&mut self, roll: PlannedSegmentRoll, file: File, in_flight: &InFlightWrite) {
         let config = &self.config;
         let mut active = ActiveSegment::new(roll.to, file, in_flight.now, config);
@@ -181,6 +183,7 @@ impl Log {
         tracing::info!(partition = %self.topic_partition, base_offset = %roll.to, "created a new segment");
     }
 
+    #[cold]
     fn finish_entries(&mut self, entries: &IndexWrites) {
         let active = &mut self.segments.active;
         debug_assert_eq!(active.base_offset, entries.base_offset);

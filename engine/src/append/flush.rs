@@ -86,6 +86,7 @@ impl LogFlushError {
 impl Log {
     /// The flush that is due, now or when the one in flight has ended: after a segment was closed,
     /// or after `flush.messages` unflushed records.
+    #[inline]
     pub fn flush_due(&self) -> Option<LogFlushScope> {
         if self.is_offline() {
             return None;

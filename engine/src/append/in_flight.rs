@@ -75,6 +75,7 @@ impl InFlightWrite {
 
     /// The transactions that the write aborts, for their index.
     pub(crate) fn aborted(&mut self, log: &Log) -> Option<PendingTxnIndexEntries> {
+        log.producers.staged_completions().first()?;
         let bytes = transactions::encode_staged(&log.producers);
         self.aborted_bytes = bytes.len();
         let active = &log.segments.active;

@@ -71,13 +71,13 @@ impl Log {
         let regular_in_ms = old_in_ms.min(ms_until(config.segment_bytes_max.into()));
         let roll_in_ms =
             |early_end: Option<u64>| early_end.map_or(i64::MAX, ms_until).min(regular_in_ms);
-        let (on, directory) = (active.file.shared().disk(), &self.directory);
+        let (file, directory) = (active.file.shared(), &self.directory);
         let early_end = self.early_end(recent_bytes);
         if let Some(next) = &mut self.next_segment {
-            next.keep_loaded(on, directory, now, roll_in_ms(next.early_end()));
+            next.keep_loaded(file.disk(), directory, now, roll_in_ms(next.early_end()));
         } else if roll_in_ms(early_end) < WINDOW_MS {
             let files = UnnamedFiles::prepare(
-                on,
+                file.disk(),
                 directory.clone(),
                 self.bytes_to_reserve(recent_bytes, now),
             );

@@ -9,7 +9,8 @@ use protocol::batch::control::ControlRecordType::{Abort, Commit};
 use protocol::batch::control::{ControlRecordType, EndTransactionMarker};
 use protocol::batch::{self, BatchError, BatchView, RecordIter, RecordView};
 use protocol::ids::{Offset, TimestampMs};
-use std::ops::ControlFlow;
+use std::fmt;
+use std::ops::{ControlFlow, RangeInclusive};
 
 /// Maximum size of a batch's decompressed records, relative to the largest allowed batch.
 const DECOMPRESSED_RATIO_MAX: usize = 128;
@@ -43,8 +44,7 @@ pub(crate) struct CheckedRecords {
 /// Checks the records of one append one after the other.
 pub(crate) struct RecordValidator<'a> {
     config: &'a LogConfig,
-    /// If set, each timestamp is compared with it.
-    now: Option<TimestampMs>,
+    allowed_ms: RangeInclusive<i64>,
     times: BatchTimestampRange,
     index: i32,
     errors: Vec<RecordError>,
@@ -52,10 +52,17 @@ pub(crate) struct RecordValidator<'a> {
 }
 
 impl<'a> RecordValidator<'a> {
+    /// Without `now` every time is allowed.
     pub(crate) fn new(config: &'a LogConfig, now: Option<TimestampMs>) -> Self {
         Self {
             config,
-            now: now.filter(|_| config.limits_timestamps()),
+            allowed_ms: match now.filter(|_| config.limits_timestamps()) {
+                Some(TimestampMs(now)) => {
+                    now.saturating_sub(config.timestamp_before_ms_max)
+                        ..=now.saturating_add(config.timestamp_after_ms_max)
+                }
+                None => i64::MIN..=i64::MAX,
+            },
             times: BatchTimestampRange {
                 min: TimestampMs(i64::MAX),
                 max: TimestampMs::NONE,
@@ -74,11 +81,20 @@ impl<'a> RecordValidator<'a> {
         timestamp: TimestampMs,
         timestamp_type: batch::TimestampType,
     ) {
+        let is_create_time = self.config.timestamp_type == MessageTimestampType::CreateTime;
         if self.config.cleanup.compact && key.is_none() {
-            self.reject("a compacted topic cannot accept a record without a key".into());
-        } else if let Some(message) = self.timestamp_error(timestamp, timestamp_type) {
+            self.reject(format_args!(
+                "a compacted topic cannot accept a record without a key"
+            ));
+        } else if is_create_time && timestamp != TimestampMs::NONE {
+            if !self.allowed_ms.contains(&timestamp.0) {
+                self.reject_outside(timestamp);
+            }
+        } else if timestamp_type == batch::TimestampType::LogAppendTime {
             self.has_invalid_timestamp = true;
-            self.reject(message);
+            self.reject(format_args!(
+                "a producer may not set the timestamp type to LogAppendTime"
+            ));
         }
         if timestamp != TimestampMs::NONE {
             self.times.min = self.times.min.min(timestamp);
@@ -87,32 +103,22 @@ impl<'a> RecordValidator<'a> {
         self.index += 1;
     }
 
-    /// Why a timestamp is not allowed; `None` if it is.
-    #[inline]
-    fn timestamp_error(
-        &self,
-        timestamp: TimestampMs,
-        timestamp_type: batch::TimestampType,
-    ) -> Option<String> {
-        let is_create_time = self.config.timestamp_type == MessageTimestampType::CreateTime;
-        if is_create_time && timestamp != TimestampMs::NONE {
-            let now = self.now?;
-            let earliest = now.0.saturating_sub(self.config.timestamp_before_ms_max);
-            let latest = now.0.saturating_add(self.config.timestamp_after_ms_max);
-            let is_within = (earliest..=latest).contains(&timestamp.0);
-            return (!is_within)
-                .then(|| format!("timestamp {timestamp} is not within [{earliest}, {latest}]"));
-        }
-        (timestamp_type == batch::TimestampType::LogAppendTime)
-            .then(|| "a producer may not set the timestamp type to LogAppendTime".into())
+    #[cold]
+    fn reject_outside(&mut self, timestamp: TimestampMs) {
+        let (earliest, latest) = self.allowed_ms.clone().into_inner();
+        self.has_invalid_timestamp = true;
+        self.reject(format_args!(
+            "timestamp {timestamp} is not within [{earliest}, {latest}]"
+        ));
     }
 
     /// Rejects the current record.
-    fn reject(&mut self, message: String) {
+    #[cold]
+    fn reject(&mut self, message: fmt::Arguments<'_>) {
         if self.errors.len() < ERRORS_MAX {
             self.errors.push(RecordError {
                 batch_index: self.index,
-                message,
+                message: message.to_string(),
             });
         }
     }

@@ -48,15 +48,18 @@ enum UnvalidatedRecords {
     /// A record set of format 0 or 1.
     Legacy(LegacyRecordSet),
     /// A batch of format 2 whose header is valid.
-    Batch {
-        queued: QueuedAppend,
-        /// The encoding to store it in, if it differs from the received one.
-        stored: Option<CodecAndLevel>,
-    },
+    Batch(QueuedAppend),
+}
+
+/// The result of [`validate_if_small`].
+pub(crate) enum Validation {
+    Done,
+    TakesLong,
 }
 
 impl UnvalidatedAppend {
     /// Converts a small record set at once.
+    #[cold]
     pub(crate) fn of_legacy(
         set: LegacyRecordSet,
         config: &Arc<LogConfig>,
@@ -70,33 +73,10 @@ impl UnvalidatedAppend {
         }
     }
 
-    /// Decides whether a batch needs this step, and takes it at once for a small one.
-    pub(crate) fn of_batch(
-        mut queued: QueuedAppend,
-        config: &Arc<LogConfig>,
-        now: Option<TimestampMs>,
-    ) -> Result<AppendCheckOutcome, AppendError> {
-        let stored = stored_otherwise(&queued, config);
-        let needs_times =
-            queued.origin.is_client() && config.timestamp_type == MessageTimestampType::CreateTime;
-        if stored.is_none() && !needs_times && !needs_valid_records(&queued, config) {
-            queued.require_segment(config)?;
-            return Ok(AppendCheckOutcome::Ready(queued));
-        }
-        let small = match (stored, queued.first.header.attributes.compression()) {
-            (Some(_), _) => COMPRESSED_INLINE_BYTES_MAX,
-            (None, Ok(Compression::Gzip)) => GUNZIPPED_INLINE_BYTES_MAX,
-            (None, _) => INSPECTED_INLINE_BYTES_MAX,
-        };
-        let input = queued.bytes.len();
-        let validate = |bytes_max| validate(&mut queued, stored, config, bytes_max, now);
-        match if_small(input, small, bytes_max(stored, config), validate) {
-            Some(validated) => validated.map(|()| AppendCheckOutcome::Ready(queued)),
-            None => Ok(Self::deferred(
-                UnvalidatedRecords::Batch { queued, stored },
-                config,
-            )),
-        }
+    /// For a batch whose validation takes long.
+    #[cold]
+    pub(crate) fn of_batch(queued: QueuedAppend, config: &Arc<LogConfig>) -> AppendCheckOutcome {
+        Self::deferred(UnvalidatedRecords::Batch(queued), config)
     }
 
     fn deferred(work: UnvalidatedRecords, config: &Arc<LogConfig>) -> AppendCheckOutcome {
@@ -112,11 +92,37 @@ impl UnvalidatedAppend {
             UnvalidatedRecords::Legacy(set) => {
                 convert(&set, config, bytes_max_of_legacy(&set, config), now)
             }
-            UnvalidatedRecords::Batch { mut queued, stored } => {
+            UnvalidatedRecords::Batch(mut queued) => {
+                let stored = stored_otherwise(&queued, config);
                 validate(&mut queued, stored, config, bytes_max(stored, config), now)?;
                 Ok(queued)
             }
         }
+    }
+}
+
+/// Decides whether a batch needs this step, and takes it at once for a small one.
+pub(crate) fn validate_if_small(
+    queued: &mut QueuedAppend,
+    config: &LogConfig,
+    now: Option<TimestampMs>,
+) -> Result<Validation, AppendError> {
+    let stored = stored_otherwise(queued, config);
+    let needs_times =
+        queued.origin.is_client() && config.timestamp_type == MessageTimestampType::CreateTime;
+    if stored.is_none() && !needs_times && !needs_valid_records(queued, config) {
+        return queued.require_segment(config).map(|()| Validation::Done);
+    }
+    let small = match (stored, queued.first().header.attributes.compression()) {
+        (Some(_), _) => COMPRESSED_INLINE_BYTES_MAX,
+        (None, Ok(Compression::Gzip)) => GUNZIPPED_INLINE_BYTES_MAX,
+        (None, _) => INSPECTED_INLINE_BYTES_MAX,
+    };
+    let input = queued.bytes.len();
+    let validate = |bytes_max| validate(queued, stored, config, bytes_max, now);
+    match if_small(input, small, bytes_max(stored, config), validate) {
+        Some(validated) => validated.map(|()| Validation::Done),
+        None => Ok(Validation::TakesLong),
     }
 }
 
@@ -159,15 +165,9 @@ fn convert(
     now: Option<TimestampMs>,
 ) -> Result<QueuedAppend, AppendError> {
     let (bytes, seen) = set.convert(encoding_of_legacy(set, config), config, now, bytes_max)?;
-    let append = &set.append;
-    let queued = QueuedAppend {
-        token: append.token,
-        first: first_of(&bytes, times(seen, now))?,
-        bytes,
-        leader_epoch: append.leader_epoch,
-        origin: append.origin,
-        rest: Vec::new(),
-    };
+    let mut queued = QueuedAppend::without_batches(set.append.clone());
+    queued.batches.push(first_of(&bytes, times(seen, now))?);
+    queued.bytes = bytes;
     require_sizes(&queued, config).map(|()| queued)
 }
 
@@ -201,7 +201,7 @@ fn validate_records(
     bytes_max: usize,
     now: Option<TimestampMs>,
 ) -> Result<(), AppendError> {
-    let batch = queued.view(&queued.first);
+    let batch = queued.view(queued.first());
     let came = batch.compression().map_err(to_append_error)?;
     let records = batch
         .records_in(scratch, bytes_max)
@@ -225,7 +225,7 @@ fn validate_records(
         Some(encoding) => encode_batch(&header, scratch, encoding),
         None if has_wrong_time => batch.with_max_timestamp(header.max_timestamp),
         None => {
-            queued.first.times = times(checked.times, now);
+            queued.batches[0].times = times(checked.times, now);
             return Ok(());
         }
     };
@@ -233,7 +233,7 @@ fn validate_records(
         // The new CRC would hide damage from consumers.
         batch.validate_relaxed().map_err(to_append_error)?;
     }
-    queued.first = first_of(&bytes, times(checked.times, now))?;
+    queued.batches[0] = first_of(&bytes, times(checked.times, now))?;
     queued.bytes = bytes.into();
     Ok(())
 }
@@ -254,18 +254,21 @@ fn renumber(header: &BatchHeader, records: RecordIter<'_>, encoding: CodecAndLev
 
 /// Whether an invalid record rejects a batch that would be stored as received.
 fn needs_valid_records(queued: &QueuedAppend, config: &LogConfig) -> bool {
-    let (origin, compression) = (queued.origin, queued.first.header.attributes.compression());
+    let (origin, compression) = (
+        queued.origin,
+        queued.first().header.attributes.compression(),
+    );
     origin.is_client()
         && (config.validation == BatchValidationLevel::Strict
             || config.cleanup.compact
             || config.limits_timestamps()
             || compression.is_ok_and(|it| record_rules::limits_records(it, config))
-            || claims_append_time(&queued.first.header, origin))
+            || claims_append_time(&queued.first().header, origin))
 }
 
 /// The encoding to store a batch in, if it differs from the received one.
 fn stored_otherwise(queued: &QueuedAppend, config: &LogConfig) -> Option<CodecAndLevel> {
-    let (header, origin) = (&queued.first.header, queued.origin);
+    let (header, origin) = (&queued.first().header, queued.origin);
     let came = header.attributes.compression().ok()?;
     if header.attributes.is_control() || matches!(origin, AppendOrigin::Leader | AppendOrigin::Raft)
     {
@@ -281,7 +284,7 @@ fn stored_otherwise(queued: &QueuedAppend, config: &LogConfig) -> Option<CodecAn
     let holds = claims_append_time(header, origin)
         && config.timestamp_type == MessageTimestampType::CreateTime
         && header.max_timestamp != TimestampMs::NONE;
-    let payload = queued.view(&queued.first).payload();
+    let payload = queued.view(queued.first()).payload();
     (holds || is_unsupported_by_java(came, payload)).then(|| came.into())
 }
 

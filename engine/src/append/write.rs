@@ -168,6 +168,7 @@ impl PlannedLogWrite {
     }
 
     /// The file system that is written to.
+    #[inline]
     pub fn disk(&self) -> ring::MountedFileSystem {
         match &self.0 {
             Planned::Entry(entry) => entry.disk(),
@@ -181,11 +182,13 @@ impl PlannedLogWrite {
     }
 
     /// Whether it only adds batches, as nearly all writes do. Other steps may take much longer.
+    #[inline]
     pub fn is_plain(&self) -> bool {
         !matches!(self.0, Planned::Steps(..))
     }
 
     /// The kind of journal that a plain write goes to.
+    #[inline]
     pub fn journal(&self) -> Option<Durability> {
         match &self.0 {
             Planned::Entry(entry) => Some(entry.durability()),
@@ -194,6 +197,7 @@ impl PlannedLogWrite {
     }
 
     /// The number of bytes that it writes to the segment.
+    #[inline]
     pub fn bytes(&self) -> usize {
         match &self.0 {
             Planned::Entry(_) => 0,
@@ -204,6 +208,7 @@ impl PlannedLogWrite {
     }
 
     /// Begins the write. A plain one is submitted at the end of this turn even if it is not polled, and allocates nothing.
+    #[inline]
     pub fn start(self) -> RunningLogWrite {
         RunningLogWrite(match self.0 {
             Planned::Entry(entry) => Running::Entry(entry),

@@ -30,17 +30,23 @@ impl LogWriteBuffers {
     pub(crate) fn add(&mut self, head: &[u8], frame: &Bytes, place: Range<usize>) {
         let body = place.start + head.len()..place.end;
         if self.is_for_tail || self.is_for_journal || place.len() < COPY_BELOW_BYTES {
-            return self.pieces.extend(copies::add([head, &frame[body]]));
+            return self.push(copies::add([head, &frame[body]]));
         }
-        self.pieces.extend(copies::add([head, &[]]));
-        self.pieces.extend(copies::take());
+        self.push(copies::add([head, &[]]));
+        self.push(copies::take());
         self.pieces.push(frame.slice(body));
     }
 
     /// Returns the buffers in order.
     pub(crate) fn finish(mut self) -> Pieces {
-        self.pieces.extend(copies::take());
+        self.push(copies::take());
         self.pieces
+    }
+
+    fn push(&mut self, copy: Option<Bytes>) {
+        if let Some(copy) = copy {
+            self.pieces.push(copy);
+        }
     }
 }
 

@@ -26,6 +26,7 @@ impl LogDirectoryHealth {
     }
 
     /// Why the directory failed; `None` if it did not.
+    #[inline]
     pub fn failure(&self) -> Option<&Arc<str>> {
         self.failure.get()
     }

@@ -69,11 +69,16 @@ impl SegmentIndexer {
         self.interval_bytes
     }
 
+    /// Whether the next batch gets an offset entry.
+    pub(crate) fn is_entry_due(&self) -> bool {
+        self.bytes_since_entry > self.interval_bytes
+    }
+
     /// Adds a batch and returns its index entries. Its offsets must be in the segment's range.
     pub(crate) fn add_batch(&mut self, batch: &BatchToIndex) -> BatchIndexEntries {
         self.add_timestamp(batch.max_timestamp, batch.last_offset);
         let mut entries = BatchIndexEntries::default();
-        if self.bytes_since_entry > self.interval_bytes {
+        if self.is_entry_due() {
             entries.offset = Some(OffsetIndexEntry {
                 relative_offset: self.relative(batch.last_offset),
                 position: batch.position,

@@ -143,9 +143,8 @@ impl Header {
 
 impl<'a> Entry<'a> {
     pub(crate) fn encode(&self, record: &mut BytesMut) {
-        record.put_u32(self.number);
-        record.put_u32(self.position.0);
-        record.put_u32(self.batches.len() as u32);
+        let header = [self.number, self.position.0, self.batches.len() as u32];
+        record.extend_from_slice(header.map(u32::to_be_bytes).as_flattened());
         record.extend_from_slice(self.batches);
     }
 

@@ -103,7 +103,8 @@ impl Journals {
         }
         let journal = slot.journal.borrow().clone()?;
         // Pending bytes count as memory for requests.
-        let fits = journal.has_room(bytes) && pool().in_use_bytes() < pool().limit_bytes() / 2;
+        let pool = pool();
+        let fits = journal.has_room(bytes) && pool.in_use_bytes() < pool.limit_bytes() / 2;
         slot.new_overflows.update(|it| it + u64::from(!fits));
         fits.then_some(journal)
     }

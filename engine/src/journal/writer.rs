@@ -226,6 +226,8 @@ impl Journal {
             Ok(()) => {
                 let entries = &mut records.other.entries;
                 self.new_entries.update(|it| it + entries.len() as u64);
+                // Each unlock waits for its push, so those could not load their memory at the same time.
+                entries.iter().for_each(|it| it.0.pending().prefetch());
                 for (attachment, batches) in entries.drain(..) {
                     attachment.pending().push(batches);
                 }

@@ -5,6 +5,7 @@
 //! the append stays in the queue, and later ones wait behind it.
 
 use crate::append::AppendError;
+use crate::append::check_batches_and_enqueue::QueuedAppend;
 use crate::append::finish::CompletedAppend;
 use crate::log::Log;
 use crate::producers::entry::{BATCHES_REMEMBERED, ProducerBatchMetadata};
@@ -37,16 +38,16 @@ pub(crate) type FoundBatches = io::Result<Vec<ProducerBatchMetadata>>;
 
 impl Log {
     /// The offset before which the log may have the first queued append, although its producer's state does not.
-    pub(crate) fn search_needed_before(&self) -> Option<Offset> {
-        let append = self.queue.front().filter(|it| it.origin.is_client())?;
-        let before = self.producers.may_lack(&append.first.header)?;
-        (!self.is_offline()).then_some(before)
+    pub(crate) fn search_needed_before(&self, append: &QueuedAppend) -> Option<Offset> {
+        let before = self.producers.may_lack(&append.first().header)?;
+        (append.origin.is_client() && !self.is_offline()).then_some(before)
     }
 
     pub(crate) fn plan_search(&self) -> Option<Box<BatchSearch>> {
-        let before = self.search_needed_before()?;
+        let append = self.queue.front()?;
+        let before = self.search_needed_before(append)?;
         Some(Box::new(BatchSearch {
-            repeated: self.queue.front()?.first.header,
+            repeated: append.first().header,
             before,
             sealed: self.segments.sealed.clone(),
             active: self.view_active(),
@@ -57,7 +58,7 @@ impl Log {
     pub(crate) fn finish_search(&mut self, found: FoundBatches, done: &mut Vec<CompletedAppend>) {
         let append = self.queue.front().expect("the append has stayed queued");
         match found {
-            Ok(found) => self.producers.add_earlier(&append.first.header, &found),
+            Ok(found) => self.producers.add_earlier(&append.first().header, &found),
             Err(error) => {
                 let why = format!("cannot search for a batch that was sent again: {error}");
                 done.push((append.token, Err(AppendError::WriteFailed(why))));

@@ -123,9 +123,9 @@ impl ProducerStateEntry {
         batches_count: 0,
     };
 
-    /// Adds a data batch, or returns why it is rejected.
-    pub(crate) fn add_data(
-        &mut self,
+    /// Returns why a data batch is rejected.
+    pub(crate) fn check_data(
+        &self,
         batch: &DataBatchForProducerState,
         rules: ProducerRules,
     ) -> Result<(), AppendError> {
@@ -141,6 +141,11 @@ impl ProducerStateEntry {
                 "the producer has an open transaction, but the batch is not transactional",
             ));
         }
+        Ok(())
+    }
+
+    /// Adds a data batch that has passed [`Self::check_data`].
+    pub(crate) fn apply_data(&mut self, batch: &DataBatchForProducerState) {
         self.set_epoch(batch.epoch);
         self.remember(ProducerBatchMetadata {
             last_sequence: batch.last_sequence,
@@ -152,7 +157,6 @@ impl ProducerStateEntry {
         if batch.transactional {
             self.transaction_start.get_or_insert(batch.first_offset);
         }
-        Ok(())
     }
 
     /// Ends the producer's transaction. Returns its first offset if it has records.
@@ -190,7 +194,7 @@ impl ProducerStateEntry {
             self.batches[count] = batch;
             self.batches_count += 1;
         } else {
-            self.batches.rotate_left(1);
+            self.batches.copy_within(1.., 0);
             self.batches[BATCHES_REMEMBERED - 1] = batch;
         }
     }
@@ -216,7 +220,7 @@ impl ProducerStateEntry {
         }
         self.batches()
             .iter()
-            .find(|b| b.first_sequence() == first_sequence && b.last_sequence == last_sequence)
+            .find(|b| b.last_sequence == last_sequence && b.first_sequence() == first_sequence)
     }
 
     /// Whether a transaction with this epoch is open.
@@ -283,6 +287,17 @@ mod tests {
     use super::*;
 
     const P: ProducerId = ProducerId(7);
+
+    impl ProducerStateEntry {
+        fn add_data(
+            &mut self,
+            batch: &DataBatchForProducerState,
+            rules: ProducerRules,
+        ) -> Result<(), AppendError> {
+            self.check_data(batch, rules)
+                .map(|()| self.apply_data(batch))
+        }
+    }
 
     fn data(
         epoch: i16,

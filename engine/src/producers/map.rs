@@ -14,12 +14,38 @@ pub(super) struct ProducerMap {
 }
 
 impl ProducerMap {
-    pub(super) fn insert(&mut self, producer: ProducerId, entry: ProducerStateEntry) {
-        if let Some(known) = self.get_mut(producer) {
-            *known = entry;
-        } else if let Some((older, entry)) = self.newest.replace((producer, entry)) {
-            self.others.insert(older, entry);
+    pub(super) fn insert(&mut self, producer: ProducerId, entry: &ProducerStateEntry) {
+        match self.get_mut(producer) {
+            Some(known) => *known = *entry,
+            None => _ = self.add(producer, entry),
         }
+    }
+
+    pub(super) fn get_or_insert(
+        &mut self,
+        producer: ProducerId,
+        entry: &ProducerStateEntry,
+    ) -> &mut ProducerStateEntry {
+        match self.get(producer) {
+            Some(_) => self.get_mut(producer).expect("it was found"),
+            None => self.add(producer, entry),
+        }
+    }
+
+    fn add(&mut self, producer: ProducerId, entry: &ProducerStateEntry) -> &mut ProducerStateEntry {
+        if let Some((older, entry)) = &self.newest {
+            self.others.insert(*older, *entry);
+        }
+        &mut self.newest.insert((producer, *entry)).1
+    }
+
+    /// Removes all entries, after `take` has seen them.
+    pub(super) fn drain(&mut self, mut take: impl FnMut(ProducerId, &ProducerStateEntry)) {
+        if !self.others.is_empty() {
+            self.others.drain().for_each(|(id, entry)| take(id, &entry));
+        }
+        self.newest.iter().for_each(|(id, entry)| take(*id, entry));
+        self.newest = None;
     }
 
     pub(super) fn get_mut(&mut self, producer: ProducerId) -> Option<&mut ProducerStateEntry> {
@@ -69,7 +95,7 @@ mod tests {
                     id @ 0..3 => {
                         let mut entry = ProducerStateEntry::UNKNOWN;
                         entry.last_timestamp.0 = step.into();
-                        map.insert(ProducerId(id), entry);
+                        map.insert(ProducerId(id), &entry);
                         model.insert(ProducerId(id), entry);
                     }
                     removed => {

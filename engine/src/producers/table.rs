@@ -62,7 +62,7 @@ impl ProducerStateTable {
         if let Some(start) = entry.transaction_start {
             self.ongoing.insert(start, producer);
         }
-        self.producers.insert(producer, entry);
+        self.producers.insert(producer, &entry);
         self.incomplete.insert(producer);
     }
 
@@ -92,18 +92,18 @@ impl ProducerStateTable {
         batch: &DataBatchForProducerState,
         rules: ProducerRules,
     ) -> Result<(), AppendError> {
-        let mut entry = self.entry(batch.producer);
-        if rules == ProducerRules::Client && self.staged.entries.get(batch.producer).is_none() {
-            self.verifications.check_sequence(batch, &entry)?;
+        let (staged, written) = (&mut self.staged, self.producers.get(batch.producer));
+        let written = written.unwrap_or(&ProducerStateEntry::UNKNOWN);
+        let of_write = staged.entries.get(batch.producer);
+        if rules == ProducerRules::Client && of_write.is_none() {
+            self.verifications.check_sequence(batch, written)?;
         }
-        let had_transaction = entry.transaction_start.is_some();
-        entry.add_data(batch, rules)?;
-        if entry.transaction_start.is_some() && !had_transaction {
-            self.staged
-                .started
-                .push((batch.first_offset, batch.producer));
+        let entry = of_write.unwrap_or(written);
+        entry.check_data(batch, rules)?;
+        if batch.transactional && entry.transaction_start.is_none() {
+            staged.started.push((batch.first_offset, batch.producer));
         }
-        self.staged.entries.insert(batch.producer, entry);
+        (staged.entries.get_or_insert(batch.producer, written)).apply_data(batch);
         Ok(())
     }
 
@@ -122,17 +122,22 @@ impl ProducerStateTable {
                 aborted: marker.aborts,
             });
         }
-        self.staged.entries.insert(marker.producer, entry);
+        self.staged.entries.insert(marker.producer, &entry);
         Ok(())
     }
 
     /// Applies the staged changes after a successful write.
     pub(crate) fn commit(&mut self) {
-        for (producer, entry) in self.staged.entries.iter() {
+        self.staged.entries.drain(|producer, entry| {
             self.verifications.on_written(producer, entry);
-            self.producers.insert(producer, *entry);
+            self.producers.insert(producer, entry);
+        });
+        if !self.staged.started.is_empty() || !self.staged.completed.is_empty() {
+            self.commit_transactions();
         }
-        self.staged.entries.clear();
+    }
+
+    fn commit_transactions(&mut self) {
         self.ongoing.extend(self.staged.started.drain(..));
         for completed in self.staged.completed.drain(..) {
             self.ongoing.remove(&completed.first_offset);
@@ -231,13 +236,20 @@ impl ProducerStateTable {
     }
 
     /// Removes completed transactions whose markers are below the high watermark.
+    #[inline]
     pub(crate) fn on_high_watermark(&mut self, high_watermark: Offset) {
-        self.unreplicated.retain(|_, last| *last >= high_watermark);
+        if !self.unreplicated.is_empty() {
+            self.unreplicated.retain(|_, last| *last >= high_watermark);
+        }
     }
 
     /// The first offset of a transaction that is open, or whose marker is at or above the high
     /// watermark.
+    #[inline]
     pub(crate) fn first_unstable(&self, high_watermark: Offset) -> Option<Offset> {
+        if self.unreplicated.is_empty() && self.ongoing.is_empty() {
+            return None;
+        }
         let mut completed = self.unreplicated.iter();
         let ended = completed.find(|(_, last)| **last >= high_watermark);
         let open = self.ongoing.keys().next().into_iter();

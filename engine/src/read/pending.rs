@@ -43,6 +43,7 @@ impl Log {
         });
         Some(TailSlice {
             pieces: pieces.filter(|it| !it.is_empty()).collect(),
+            len: end - first.start,
             first_batch_bytes,
             available_bytes,
         })

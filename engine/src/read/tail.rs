@@ -35,6 +35,7 @@ pub(crate) struct Tail {
 #[derive(Clone, Debug, Default)]
 pub struct TailSlice {
     pub(super) pieces: SmallVec<[Bytes; 1]>,
+    pub(super) len: u32,
     /// Size of the first batch; may exceed the length.
     pub first_batch_bytes: u32,
     /// Number of bytes that the log has for this reader without a size limit.
@@ -62,6 +63,7 @@ impl Log {
         }
         file.tail().wanted_bytes.set(KEPT_AFTER_READ);
         Some(TailSlice {
+            len: found.bytes.end - found.bytes.start,
             pieces: file.tail().pieces(found.bytes)?,
             first_batch_bytes: found.first_batch_bytes,
             available_bytes: found.available_bytes,
@@ -116,12 +118,12 @@ impl Tail {
 impl TailSlice {
     /// Number of bytes.
     pub fn len(&self) -> u32 {
-        self.pieces.iter().map(|it| it.len() as u32).sum()
+        self.len
     }
 
     /// Whether there is nothing to read.
     pub fn is_empty(&self) -> bool {
-        self.pieces.is_empty()
+        self.len == 0
     }
 
     /// Keeps only these bytes.
@@ -134,6 +136,7 @@ impl TailSlice {
             (start, end) = (start.saturating_sub(len), end.saturating_sub(len));
             !piece.is_empty()
         });
+        self.len = self.pieces.iter().map(|it| it.len() as u32).sum();
     }
 
     /// The batches, up to the first that is incomplete.
@@ -150,6 +153,7 @@ impl TailSlice {
     }
 
     /// The bytes, in order.
+    #[inline]
     pub fn into_pieces(self) -> impl Iterator<Item = Bytes> {
         self.pieces.into_iter()
     }

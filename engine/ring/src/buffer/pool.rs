@@ -74,23 +74,27 @@ thread_local! {
 pub struct BufferPoolCounters(&'static BufferPoolState);
 
 /// The calling thread's pool.
+#[inline]
 pub fn pool() -> BufferPoolCounters {
     BufferPoolCounters(LOCAL.with_borrow(|local| local.home))
 }
 
 impl BufferPoolCounters {
     /// Bytes of buffers taken on this thread and not returned, frozen ones included.
+    #[inline]
     pub fn in_use_bytes(&self) -> usize {
         let here = self.0.in_use_here_bytes.load(Ordering::Relaxed);
         here.wrapping_add(self.0.in_use_elsewhere_bytes.load(Ordering::Relaxed))
     }
 
     /// The limit for bytes in use: at or above it, the caller should stop accepting work.
+    #[inline]
     pub fn limit_bytes(&self) -> usize {
         self.0.limit_bytes.load(Ordering::Relaxed)
     }
 
     /// Whether the limit is reached.
+    #[inline]
     pub fn is_over_limit(&self) -> bool {
         self.in_use_bytes() >= self.limit_bytes()
     }

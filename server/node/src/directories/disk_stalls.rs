@@ -43,6 +43,7 @@ impl LogDirectories {
 
     /// After this time of a stall a disk gets no more appends from this shard. `None` while the shard is within
     /// its memory limit.
+    #[inline]
     pub fn stall_max(&self) -> Option<Duration> {
         let pool = ring::buffer::pool();
         if !pool.is_over_limit() {

@@ -36,6 +36,7 @@ impl TopicIdPartition {
     }
 
     /// A number that all partitions of a topic share.
+    #[inline]
     pub fn topic_number(&self) -> u64 {
         let [high, low] = [0, 8].map(|at| {
             let half = self.topic_id.0[at..at + 8].try_into();

@@ -88,6 +88,7 @@ impl RejectedFirstProducerBatchTracker {
 
     /// Returns the error of the producer's first batch if `batch` would overtake that. `is_known` says whether
     /// the log has a batch of the producer, as it does if another leader has stored the first one.
+    #[inline]
     pub fn admit(
         &self,
         batch: ProducedBatch<'_>,
