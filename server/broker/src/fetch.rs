@@ -73,6 +73,7 @@ pub struct Fetches {
     deadlines: RefCell<BTreeSet<(Instant, usize)>>,
     /// When the shard's task looks at `deadlines` next.
     timer: Cell<Option<Instant>>,
+    timer_changed: LocalNotify,
     woken: Rc<Woken>,
 }
 
@@ -121,13 +122,15 @@ impl Fetches {
                 }),
                 deadlines: RefCell::default(),
                 timer: Cell::new(None),
+                timer_changed: LocalNotify::new(),
                 woken: Rc::default(),
             });
             ring::spawn(fetches.clone().wake_forever(shard.clone()));
-            let (woken, shard) = (fetches.woken.clone(), shard.clone());
+            ring::spawn(fetches.clone().expire_forever(shard.clone()));
+            let (this, shard) = (fetches.clone(), shard.clone());
             ring::spawn(async move {
                 shard.until_stopping().await;
-                woken.added.notify();
+                this.timer_changed.notify();
             });
             fetches
         })

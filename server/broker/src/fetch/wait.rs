@@ -1,5 +1,5 @@
 //! A running fetch, on the shard of its connection. In each round it lets all parts of its session read, and then responds
-//! or waits. One task of the shard continues the fetches that are woken or have reached their deadlines.
+//! or waits. One task of the shard continues the fetches that are woken, and one those that have reached their deadlines.
 //!
 //! A fetch without records waits at least `remote.fetch.max.wait.ms` for the store (KIP-1018), so that `max.wait.ms=0` gets
 //! some too. One with records does not wait for it, except after [`StoreWait::DownloadingAgain`]. A failed read of the
@@ -29,6 +29,8 @@ use crate::shard_requests::remote_reads::{ERROR_DELAY, StoreWait};
 
 /// A write to the page cache takes much less, unless its disk stalls.
 const WRITE_WAIT_MAX: Duration = Duration::from_millis(1);
+/// A later timer is left running when its fetch ends. Most fetches end early, and the next one has a later deadline.
+const TIMER_CANCELLED_WITHIN: Duration = Duration::from_millis(50);
 
 pub struct Fetch {
     id: FetchId,
@@ -214,7 +216,7 @@ impl Fetches {
         self.deadlines.borrow_mut().insert((until, fetch.id.key));
         if self.timer.get().is_none_or(|timer| until < timer) {
             self.timer.set(Some(until));
-            self.woken.added.notify();
+            self.timer_changed.notify();
         }
     }
 
@@ -225,9 +227,9 @@ impl Fetches {
         };
         self.deadlines.borrow_mut().remove(&(until, fetch.id.key));
         fetch.waited += time.end();
-        // The timer for the writes is about to fire, and would wake the shard for nothing.
-        if self.timer.get() == Some(until) && fetch.writes_awaited_since.is_some() {
-            self.woken.added.notify();
+        // It would wake the shard for nothing.
+        if self.timer.get() == Some(until) && until < ring::timer::now() + TIMER_CANCELLED_WITHIN {
+            self.timer_changed.notify();
         }
         true
     }
@@ -235,14 +237,20 @@ impl Fetches {
     pub(super) async fn wake_forever(self: Rc<Self>, shard: Rc<Shard>) {
         let mut sessions = Vec::new();
         loop {
-            let next = self.deadlines.borrow().first().map(|(at, _)| *at);
-            self.timer.set(next);
-            let until = next.unwrap_or(ring::timer::now() + ring::timer::LONGEST);
-            first_of(self.woken.added.wait(), ring::timer::sleep_until(until)).await;
+            self.woken.added.wait().await;
             std::mem::swap(&mut sessions, &mut self.woken.parts.borrow_mut());
             for session in sessions.drain(..) {
                 self.on_part_woken(&shard, session);
             }
+        }
+    }
+
+    pub(super) async fn expire_forever(self: Rc<Self>, shard: Rc<Shard>) {
+        loop {
+            let next = self.deadlines.borrow().first().map(|(at, _)| *at);
+            self.timer.set(next);
+            let until = next.unwrap_or(ring::timer::now() + ring::timer::LONGEST);
+            first_of(self.timer_changed.wait(), ring::timer::sleep_until(until)).await;
             while let Some(key) = self.pop_due(&shard) {
                 self.resume(&shard, key);
             }

@@ -210,6 +210,28 @@ fn records_on_any_shard_end_a_wait_or_prevent_it() {
 }
 
 #[test]
+fn a_wait_outlasts_the_deadline_of_one_that_has_ended_early() {
+    run(async || {
+        let node = TestNode::alone(1, &[]).await;
+        let mut session = Session::open(&node, None).await;
+        session.fetch(&[from(0, 0)]).await;
+        session.max_wait = Duration::from_millis(200);
+        let append_later = async {
+            until(|| Fetches::of(&node.shard).waiting() == 1).await;
+            append_to(&node, 0).await;
+            std::future::pending::<()>().await
+        };
+        first_of(session.fetch(&[]), append_later).await;
+        session.max_wait = Duration::from_millis(400);
+        let began = ring::timer::now();
+        // On a slow machine the first wait may have ended before the append.
+        let end = node.owner_of(0).1.high_watermark();
+        session.fetch(&[from(0, end.0)]).await;
+        assert!(ring::timer::now() - began >= session.max_wait);
+    });
+}
+
+#[test]
 fn a_consumer_that_has_all_records_does_not_wait_for_other_shards() {
     run(async || {
         let node = TestNode::alone(2, &TWO_SHARDS).await;
