@@ -322,7 +322,7 @@ impl Partition {
         state.status.min_insync_replicas = settings.min_insync_replicas;
         state.status.conversion = settings.conversion;
         state.status.throttled = ReplicaThrottleFlags::new(&settings.throttled, &self.key);
-        state.log.set_config(Arc::new(settings.log.clone()));
+        state.log.set_config(settings.log.clone());
         // The end of tiering raises the log start, and old clients may be refused now.
         state.fetches.mark_changed();
         drop(state);
@@ -331,9 +331,13 @@ impl Partition {
         });
     }
 
-    /// Begins to load all that the next step needs of the partition ([`ring::prefetch`]).
-    pub(crate) fn prefetch(&self, of_log: impl FnOnce(&Log)) {
+    /// Begins to load the partition ([`ring::prefetch`]), while the step for an earlier one runs.
+    pub(crate) fn prefetch(&self) {
         ring::prefetch::shared(self);
+    }
+
+    /// The same for what the next step reaches through pointers, which waits for the partition itself.
+    pub(crate) fn prefetch_parts(&self, of_log: impl FnOnce(&Log)) {
         let state = self.state.borrow();
         state.log.get().map(of_log);
         ring::prefetch::value(state.appends.unwritten.as_slices().0.as_ptr());

@@ -18,17 +18,21 @@ mod check_records;
 mod in_steps;
 mod respond;
 
+use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
 use std::rc::{Rc, Weak};
 
 use protocol::error::ErrorCode;
-use protocol::messages::produce::in_frame::ProduceRequest;
+use protocol::ids::Uuid;
+use protocol::messages::produce::{ProduceRequest, TopicProduceData, in_frame};
 use slab::Slab;
 
-use self::check::Checker;
+use self::check::{Checker, Head};
+use self::respond::{Response, ResponseStep};
 use crate::authorizer::RequestAuthorizer;
 use crate::handlers::{ApiRow, Forwarding, Pass, RequestOrdering, Weight};
 use crate::partition::{AppendOutcome, AppendOutcomes};
+use crate::partition_walker::Step;
 use crate::request::ApiRequest;
 use crate::request::response_queue::PendingResponse;
 use crate::shard::lists::Lists;
@@ -36,8 +40,8 @@ use crate::shard::services::PerShardService;
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::append_records::{AppendParams, PartitionToAppend};
 
-/// The number of outcomes that the unused lists of a shard may have room for.
-const SPARE_OUTCOMES_MAX: usize = 16 * 1024;
+/// The number of steps that the unused lists of a shard may have room for.
+const SPARE_STEPS_MAX: usize = 16 * 1024;
 
 /// The row of Produce in the table of APIs. It is here so that the handler is compiled with the data path.
 pub static API: ApiRow = ApiRow {
@@ -47,7 +51,9 @@ pub static API: ApiRow = ApiRow {
     },
     pass: Some(Pass::Produce),
     order: RequestOrdering::Appends,
-    weight: Weight::Elements(|decoder, version| ProduceRequest::decode(decoder, version).is_ok()),
+    weight: Weight::Elements(|decoder, version| {
+        in_frame::ProduceRequest::decode(decoder, version).is_ok()
+    }),
     forwarding: Forwarding::Never,
 };
 
@@ -55,15 +61,25 @@ pub static API: ApiRow = ApiRow {
 pub struct Produces {
     shard: Weak<Shard>,
     waiting: RefCell<Slab<Waiting>>,
-    spare: RefCell<Vec<Vec<AppendOutcome>>>,
+    spare: RefCell<Vec<Vec<ResponseStep<'static>>>>,
     lists: Rc<Lists<Row>>,
 }
 
 impl PerShardService for OnceCell<Rc<Produces>> {}
 
+/// What the checks and the response need of a topic in a request. Since version 13 it has only the id, and before only the name.
+struct Topic<'a> {
+    name: Cow<'a, str>,
+    id: Uuid,
+    partitions: usize,
+}
+
 struct Waiting {
-    /// In the order of the request.
-    outcomes: Vec<AppendOutcome>,
+    /// In the order of the request, which is not decoded again.
+    steps: Vec<ResponseStep<'static>>,
+    acks: i16,
+    topics: usize,
+    /// The number of partitions without an outcome.
     missing: usize,
     /// `None` while its partitions are passed on.
     request: Option<(ApiRequest, PendingResponse)>,
@@ -75,7 +91,7 @@ enum Row {
     Outcome(Place, AppendOutcome),
 }
 
-/// Where an outcome belongs: a shard, the key of a request there, and the number of a partition in it.
+/// Where an outcome belongs: a shard, the key of a request there, and the number of a step in its response.
 #[derive(Clone, Copy)]
 struct Place(usize);
 
@@ -90,6 +106,7 @@ impl Produces {
                     let this = Produces::of(there);
                     this.lists.drain(list, |row| match row {
                         Row::Append(place, part, params) => {
+                            there.prefetch(&part.key);
                             part.append(there, params, this.clone(), place.0)
                         }
                         Row::Outcome(place, outcome) => this.complete(there, place, outcome),
@@ -99,27 +116,32 @@ impl Produces {
         })
     }
 
-    /// Starts a request that is not large and has no transactional id.
+    /// Starts a request that is not large and has no transactional id. It is decoded completely, and only once.
     pub fn begin(self: &Rc<Self>, shard: &Shard, request: ApiRequest, response: PendingResponse) {
         let body = match request.body(ProduceRequest::decode) {
             Ok(body) => body,
             Err(reason) => return response.complete(Err(reason)),
         };
         let authorizer = RequestAuthorizer::new(shard, &request);
-        let mut checker = Checker::new(shard, &request, &authorizer, &body);
-        let mut count = 0;
-        for topic in body.topic_data.iter() {
-            count += topic.partition_data.len();
-            (topic.partition_data.iter()).for_each(|part| checker.find_transaction(&part));
-        }
-        let key = self.add_waiting(count);
-        let mut number = 0;
-        for topic in body.topic_data.iter() {
-            let topic_check = checker.topic(&topic);
-            for part in topic.partition_data.iter() {
-                let place = Place::new(shard.id, key, number);
-                number += 1;
-                match checker.partition(&topic_check, &part) {
+        let head = Head {
+            transactional_id: body.transactional_id.as_deref(),
+            acks: body.acks,
+            timeout_ms: body.timeout_ms,
+        };
+        let mut checker = Checker::new(shard, &request, &authorizer, head);
+        let parts = body.topic_data.iter().flat_map(|it| &it.partition_data);
+        parts.for_each(|part| checker.find_transaction(part));
+        let (key, mut number) = (self.add_waiting(&body), 0);
+        for data in &body.topic_data {
+            let topic = checker.topic(Topic::of(data, Cow::Borrowed(&data.name)));
+            let prefetch = |at: usize| {
+                (data.partition_data.get(at)).inspect(|it| checker.prefetch(&topic, it.index));
+            };
+            prefetch(0);
+            for (at, part) in data.partition_data.iter().enumerate() {
+                prefetch(at + 1);
+                let place = Place::new(shard.id, key, number + 1 + at);
+                match checker.partition(&topic, part) {
                     Ok((own, part)) if own == shard.id => {
                         part.append(shard, checker.params(), self.clone(), place.0)
                     }
@@ -129,18 +151,32 @@ impl Produces {
                     Err(rejected) => self.complete(shard, place, rejected),
                 }
             }
+            number += data.partition_data.len() + 2;
         }
         drop(checker);
+        drop(body);
         self.waiting.borrow_mut()[key].request = Some((request, response));
         self.respond_if_complete(shard, key);
     }
 
-    fn add_waiting(&self, partitions: usize) -> usize {
-        let mut outcomes = self.spare.borrow_mut().pop().unwrap_or_default();
-        outcomes.resize(partitions, AppendOutcome::rejected(ErrorCode::None));
+    /// Each topic has a step, one for each partition, and one for its end.
+    fn add_waiting(&self, body: &ProduceRequest<'_>) -> usize {
+        let (mut steps, topics) = (
+            self.spare.borrow_mut().pop().unwrap_or_default(),
+            body.topic_data.len(),
+        );
+        for data in &body.topic_data {
+            steps.push(Step::Topic(Topic::of(data, data.name.to_string().into())));
+            let unknown =
+                |index| Step::Partition((index, AppendOutcome::rejected(ErrorCode::None)));
+            steps.extend(data.partition_data.iter().map(|it| unknown(it.index)));
+            steps.push(Step::End);
+        }
         self.waiting.borrow_mut().insert(Waiting {
-            outcomes,
-            missing: partitions,
+            missing: steps.len() - 2 * topics,
+            steps,
+            acks: body.acks,
+            topics,
             request: None,
         })
     }
@@ -149,7 +185,10 @@ impl Produces {
     fn complete(&self, shard: &Shard, place: Place, outcome: AppendOutcome) {
         let mut all = self.waiting.borrow_mut();
         let waiting = &mut all[place.key()];
-        waiting.outcomes[place.number()] = outcome;
+        let Step::Partition((_, slot)) = &mut waiting.steps[place.number()] else {
+            unreachable!("only partitions have outcomes")
+        };
+        *slot = outcome;
         waiting.missing -= 1;
         drop(all);
         self.respond_if_complete(shard, place.key());
@@ -163,12 +202,31 @@ impl Produces {
         let Some((request, response)) = all[key].request.take() else {
             return;
         };
-        let mut outcomes = all.remove(key).outcomes;
-        let write = || respond::whole(shard, &request, outcomes.drain(..));
+        let Waiting {
+            mut steps,
+            acks,
+            topics,
+            ..
+        } = all.remove(key);
+        let write = || {
+            let mut body = Response::begin(shard, &request, acks, topics, steps.len());
+            steps.drain(..).for_each(|step| body.add(step));
+            body.finish()
+        };
         response.complete(request.quotas.measure(&shard.quotas, write));
         let mut spare = self.spare.borrow_mut();
-        if (spare.len() + 1) * outcomes.capacity() <= SPARE_OUTCOMES_MAX {
-            spare.push(outcomes);
+        if (spare.len() + 1) * steps.capacity() <= SPARE_STEPS_MAX {
+            spare.push(steps);
+        }
+    }
+}
+
+impl<'a> Topic<'a> {
+    fn of(data: &TopicProduceData<'_>, name: Cow<'a, str>) -> Self {
+        Topic {
+            name,
+            id: data.topic_id,
+            partitions: data.partition_data.len(),
         }
     }
 }
@@ -185,13 +243,10 @@ impl AppendOutcomes for Produces {
     }
 }
 
-/// Shards and the partitions of a request that is not large need 16 bits each.
+/// Shards and the steps of a request that is not large need 16 bits each.
 impl Place {
     fn new(shard: ShardId, key: usize, number: usize) -> Place {
-        assert!(
-            (shard.0 | number) >> 16 == 0,
-            "partition {number} on {shard:?}"
-        );
+        assert!((shard.0 | number) >> 16 == 0, "step {number} on {shard:?}");
         Place(key << 32 | shard.0 << 16 | number)
     }
 

@@ -331,6 +331,14 @@ impl Shard {
         self.partitions.borrow().get(key).cloned()
     }
 
+    /// See [`Partition::prefetch`].
+    pub(crate) fn prefetch(&self, key: &TopicIdPartition) {
+        self.partitions
+            .borrow()
+            .get(key)
+            .inspect(|it| it.prefetch());
+    }
+
     /// A partition of this shard, or the error for a request that expects it here.
     pub fn hosted(&self, key: &TopicIdPartition) -> Result<Rc<Partition>, ErrorCode> {
         self.partition(key)

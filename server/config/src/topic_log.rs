@@ -1,6 +1,8 @@
 //! Derives the configuration of a topic's logs from the topic's overrides and the broker's
 //! settings.
 
+use std::sync::Arc;
+
 use controller::config_source::{BrokerConfigSources, ConfigSource};
 use controller::image::{ConfigOverrides, MetadataImage};
 use controller::tiered;
@@ -17,7 +19,8 @@ use super::throttled_replicas::{ThrottledPartitions, ThrottledReplicas};
 /// The effective settings of a topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicSettings {
-    pub log: LogConfig,
+    /// The logs that get it share it, so it stays in the CPU's cache.
+    pub log: Arc<LogConfig>,
     pub min_insync_replicas: usize,
     pub conversion: DownConversionSettings,
     /// The replicas of this node whose replication is throttled.
@@ -141,14 +144,15 @@ impl TopicSettings {
     pub fn of(broker: &BrokerConfigDescriber<'_>, image: &MetadataImage, topic: &str) -> Self {
         let overrides = &image.topic_overrides(topic);
         let mut settings = topic_settings(broker, overrides);
+        let log = Arc::make_mut(&mut settings.log);
         if tiered::is_tiered(image, topic) {
             let sources = &broker.sources();
-            settings.log.tiering = Some(TopicConfigResolver { sources, overrides }.tiering());
+            log.tiering = Some(TopicConfigResolver { sources, overrides }.tiering());
             // A later change of the broker's `log.cleanup.policy` must not cost the remote records.
-            settings.log.cleanup.compact = false;
+            log.cleanup.compact = false;
         }
-        settings.log.deletes_remote_records = tiered::deletes_remote_records(image, topic);
-        settings.log.has_store = broker.fixed().tiering.is_some();
+        log.deletes_remote_records = tiered::deletes_remote_records(image, topic);
+        log.has_store = broker.fixed().tiering.is_some();
         settings
     }
 }
@@ -208,7 +212,7 @@ pub fn topic_settings(
         other => panic!("{name} is no list but {other}"),
     };
     TopicSettings {
-        log,
+        log: Arc::new(log),
         min_insync_replicas: topic.size("min.insync.replicas") as usize,
         takes_dead_letters: topic.flag("errors.deadletterqueue.group.enable"),
         conversion: DownConversionSettings {

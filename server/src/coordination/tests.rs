@@ -108,7 +108,7 @@ pub(crate) fn with_broker(test: impl AsyncFnOnce(Broker)) {
 fn open(shard: &Rc<Shard>, topic: &str, key: TopicIdPartition) -> Rc<Partition> {
     let settings = shard.node.topic_settings(&shard.image(), topic);
     let name = TopicPartition::new(topic, key.partition);
-    let log_config = Arc::new(settings.log.clone());
+    let log_config = settings.log.clone();
     let log = &shard.node.directories;
     let log = log.create_log(&name, key.topic_id, log_config).unwrap();
     let opening = OpenPartitionArgs {

@@ -28,7 +28,12 @@ pub async fn expire_forever(shard: Rc<Shard>) {
         shard.is_in_doubt.set(is_in_doubt);
         let partitions = match number {
             0 => shard.partitions(),
-            _ => Vec::from_iter(watched::all().iter().filter_map(|key| shard.partition(key))),
+            _ => {
+                let watched = watched::all()
+                    .into_iter()
+                    .filter_map(|key| shard.partition(&key));
+                watched.chain(shard.log_writer.writing()).collect()
+            }
         };
         for partition in partitions {
             match is_in_doubt {

@@ -62,7 +62,7 @@ pub fn load(
 ) -> Result<LoadedLogs, LogDirectoriesError> {
     monitor.set_state(BrokerLifecycleState::Recovery);
     let broker = BrokerConfigDescriber::new(config, image);
-    let log_config = |topic: &str| Arc::new(TopicSettings::of(&broker, image, topic).log);
+    let log_config = |topic: &str| TopicSettings::of(&broker, image, topic).log;
     let is_stray = |partition: &TopicPartition, id: Option<Uuid>| !is_own(partition, id);
     let recorded = |partition: &TopicPartition| {
         let topic = image.topic(&partition.topic)?;
@@ -105,7 +105,7 @@ impl LoadedLogs {
                 replicas.add(key, node.replicas_for_placement(state));
                 let partition = TopicPartition::new(&topic.name, *index);
                 let create = || {
-                    let config = Arc::new(node.topic_settings(image, &topic.name).log);
+                    let config = node.topic_settings(image, &topic.name).log;
                     if can_be_copied_again(node, state) {
                         directories.allow_new_log(partition.clone(), topic.id);
                     }

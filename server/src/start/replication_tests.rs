@@ -163,7 +163,7 @@ impl TestNode {
         keys.clone().for_each(|key| placed.add(key, &[]));
         node.change_placement(|planner| planner.place(placed));
         let (node, mut store) = (Arc::new(node), Some(store));
-        let log_config = Arc::new(node.topic_settings(image, "t").log);
+        let log_config = node.topic_settings(image, "t").log;
         let channels = (0..node.config.num_shards.unwrap())
             .map(|_| ring::mailbox::channel(MAILBOX_MESSAGES_MAX));
         let (senders, mailboxes): (Vec<_>, Vec<_>) = channels.unzip();

@@ -24,10 +24,12 @@ use crate::produce::Produces;
 use crate::request::response_queue::PendingResponse;
 use crate::request::{self, ApiRequest};
 use crate::shard::Shard;
-use crate::shard::memory_admission::MemoryPermit;
+use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, MemoryPermit};
 
 /// The memory of smaller frames is not estimated.
 const WEIGHED_BYTES_MIN: usize = 16 * 1024;
+/// The same for Produce, whose elements are kept until its response. Each has at least 3 bytes, so a smaller one is not large.
+const WEIGHED_PRODUCE_BYTES_MIN: usize = 3 * LARGE_REQUEST_BYTES / BYTES_PER_ELEMENT;
 /// The memory needed to serve one element of an array, except for long strings.
 const BYTES_PER_ELEMENT: usize = 128;
 /// The memory for each byte of a frame that is decoded completely, in the worst case of empty
@@ -232,7 +234,11 @@ impl Head<'_> {
     /// Returns 0 if that is little or the body is invalid.
     pub fn weight_bytes(&self) -> usize {
         let bytes = self.frame.len();
-        if bytes < WEIGHED_BYTES_MIN {
+        let bytes_min = match self.key {
+            ApiKey::Produce => WEIGHED_PRODUCE_BYTES_MIN,
+            _ => WEIGHED_BYTES_MIN,
+        };
+        if bytes < bytes_min {
             return 0;
         }
         let mut decoder = WireDecoder::new(&self.frame[self.body_at..]);

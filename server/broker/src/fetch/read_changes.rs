@@ -232,7 +232,9 @@ impl SessionPart {
             let place = |slot: &u32| self.slots[*slot as usize].wanted.map(|it| it.place);
             marked.sort_unstable_by_key(place);
         }
-        for slot in marked.drain(..) {
+        self.prefetch(&marked);
+        for (number, &slot) in marked.iter().enumerate() {
+            self.prefetch(&marked[number + 1..]);
             let Some(wanted) = self.slots[slot as usize].wanted else {
                 self.changes.on_read(slot);
                 continue;
@@ -257,6 +259,7 @@ impl SessionPart {
             }
             (read.results).push((wanted.entry, requested.max_bytes, result));
         }
+        marked.clear();
         self.marked = marked;
         read.version = Some(self.changes.end_read());
         if read.attempt == ReadAttempt::First {
@@ -264,6 +267,12 @@ impl SessionPart {
             self.changes.last_fetch.set(Some(ring::timer::now()));
         }
         cold_reads
+    }
+
+    fn prefetch(&self, later: &[u32]) {
+        let partition = |at: usize| self.slots[*later.get(at)? as usize].partition.as_ref();
+        partition(1).inspect(|it: &&Rc<Partition>| it.prefetch());
+        partition(0).inspect(|it| it.prefetch_parts(Log::prefetch_for_read));
     }
 
     fn read_one(
@@ -274,7 +283,6 @@ impl SessionPart {
         attempt: ReadAttempt,
         result: &mut LogReadResult,
     ) -> Result<Option<Box<ColdRead>>, ErrorCode> {
-        partition.prefetch(Log::prefetch_for_read);
         let params = &self.params;
         let cold = params.read(shard, partition, requested, attempt, result);
         let cold = cold.inspect_err(|error| partition.counters.on_read_failed(*error))?;

@@ -108,6 +108,7 @@ pub(super) fn write(
         Err(error) => return session_error(request, error),
     };
     let (mut encoder, mut rest) = (request.begin_response_of(included.len()), Rest::default());
+    rest.slices.0.reserve(included.len());
     let runs = included.chunk_by(|a, b| a.1 == b.1);
     response.begin(&mut encoder, version, runs.clone().count());
     for run in runs {

@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use engine::journal::{Durability, Journals};
+use engine::log::Log;
 use engine::{CompletedAppend, RunningLogWrite};
 use node::clock;
 use ring::event::{LocalNotify, first_of};
@@ -27,6 +28,7 @@ const GROUP_BYTES_MAX: usize = 1 << 20;
 #[derive(Default)]
 pub struct LogWriter {
     queued: RefCell<Vec<Rc<Partition>>>,
+    in_flight: RefCell<InFlight>,
     added: LocalNotify,
     is_running: Cell<bool>,
     /// The number of writes since the load was last measured, and the bytes of those that went to segments.
@@ -56,6 +58,14 @@ struct InFlight {
 }
 
 impl LogWriter {
+    /// The partitions whose writes are in flight here. Most of those end long before the next check of deadlines, so they
+    /// are not among the `watched` ones.
+    pub fn writing(&self) -> Vec<Rc<Partition>> {
+        let in_flight = self.in_flight.borrow();
+        let writes = in_flight.groups.iter().flat_map(|it| &it.writes);
+        writes.map(|(partition, _)| partition.clone()).collect()
+    }
+
     pub(super) fn add(self: &Rc<Self>, partition: Rc<Partition>) {
         let mut queued = self.queued.borrow_mut();
         queued.push(partition);
@@ -68,11 +78,11 @@ impl LogWriter {
     }
 
     async fn run(self: Rc<Self>) {
-        let (mut in_flight, mut partitions) = (InFlight::default(), Vec::new());
+        let mut partitions = Vec::new();
         loop {
             let complete = poll_fn(|context| {
                 self.journals.complete(context, node::metrics::record_flush);
-                in_flight.complete(context);
+                self.in_flight.borrow_mut().complete(context);
                 match self.journals.can_submit() {
                     true => Poll::Ready(()),
                     false => Poll::Pending,
@@ -87,7 +97,9 @@ impl LogWriter {
             ring::yield_to_end_of_turn().await;
             std::mem::swap(&mut partitions, &mut self.queued.borrow_mut());
             self.writes.update(|it| it + partitions.len());
-            in_flight.start(&mut partitions, &self.bytes);
+            self.in_flight
+                .borrow_mut()
+                .start(&mut partitions, &self.bytes);
             self.journals.submit();
         }
     }
@@ -133,8 +145,8 @@ impl InFlight {
                     return true;
                 };
                 if let [.., (second, _), (next, _)] = later {
-                    ring::prefetch::shared(&**second);
-                    _ = next.log().map(|it| it.prefetch_for_finish());
+                    second.prefetch();
+                    next.prefetch_parts(Log::prefetch_for_finish);
                 }
                 partition.end_disk_wait(Kind::Write);
                 partition.finish_write(written);

@@ -44,18 +44,10 @@ struct UncommittedAppend {
 }
 
 impl UncommittedAppend {
-    /// The offsets are returned with an error too, as in Kafka.
     fn complete(self, result: Result<(), ErrorCode>, completed: &mut Completed) {
-        let error = match (result, self.wait.acks) {
-            (Err(ErrorCode::NotEnoughReplicasAfterAppend), Acks::LeaderInDoubt) => None,
-            _ => result.err(),
-        };
-        let outcome = AppendOutcome {
-            error: error.unwrap_or(ErrorCode::None),
-            ..self.outcome
-        };
         let waited = ring::timer::now().saturating_duration_since(self.written_at);
-        completed.push((self.wait, outcome.after_remote_wait(waited)));
+        let outcome = self.outcome.after_remote_wait(waited);
+        complete(self.wait, outcome, result, completed);
     }
 }
 
@@ -126,17 +118,16 @@ impl PendingAppends {
             }
             (Acks::All | Acks::LeaderInDoubt, leader) => {
                 let end = Offset(appended.last_offset.0 + 1);
-                let append = UncommittedAppend {
-                    end,
-                    outcome,
-                    wait,
-                    written_at: ring::timer::now(),
-                    _delayed: ShardGaugeGuard::new(ShardGaugeKind::DelayedProduces),
-                };
                 match leader.and_then(|leader| leader.outcome(end)) {
                     // This write has just moved the high watermark, or it repeats a committed one.
-                    Some(result) => append.complete(result, completed),
-                    None => self.uncommitted.push_back(append),
+                    Some(result) => complete(wait, outcome, result, completed),
+                    None => self.uncommitted.push_back(UncommittedAppend {
+                        end,
+                        outcome,
+                        wait,
+                        written_at: ring::timer::now(),
+                        _delayed: ShardGaugeGuard::new(ShardGaugeKind::DelayedProduces),
+                    }),
                 }
             }
         }
@@ -235,6 +226,22 @@ impl PendingAppends {
             reject(std::mem::replace(wait, ignored), completed);
         }
     }
+}
+
+/// The offsets are returned with an error too, as in Kafka.
+fn complete(
+    wait: DelayedProduce,
+    mut outcome: AppendOutcome,
+    result: Result<(), ErrorCode>,
+    completed: &mut Completed,
+) {
+    outcome.error = match (result, wait.acks) {
+        (Ok(()), _) | (Err(ErrorCode::NotEnoughReplicasAfterAppend), Acks::LeaderInDoubt) => {
+            ErrorCode::None
+        }
+        (Err(error), _) => error,
+    };
+    completed.push((wait, outcome));
 }
 
 fn reject(wait: DelayedProduce, completed: &mut Completed) {

@@ -59,6 +59,7 @@ impl Partition {
         operation: impl Future<Output = T>,
     ) -> T {
         self.begin_disk_wait(kind, disk);
+        self.watch_deadlines();
         let _pending = disk.begin_write(ring::timer::now());
         let result = operation.await;
         self.end_disk_wait(kind);
@@ -68,7 +69,6 @@ impl Partition {
     /// The caller counts the operation for its disk.
     pub(super) fn begin_disk_wait(&self, kind: Kind, disk: MountedFileSystem) {
         let since = ring::timer::now();
-        self.watch_deadlines();
         let waits = &mut self.state.borrow_mut().disk_waits;
         waits.running[kind as usize] = Some(DiskOperation { disk, since });
     }

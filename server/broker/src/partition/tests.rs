@@ -60,7 +60,7 @@ impl Produced {
 
 fn settings(log: LogConfig) -> TopicSettings {
     TopicSettings {
-        log,
+        log: log.into(),
         min_insync_replicas: 1,
         conversion: DownConversionSettings {
             is_enabled: true,
@@ -114,7 +114,7 @@ fn open(
     let (topic_id, partition) = (Uuid([1; 16]), PartitionIndex(0));
     let settings = settings(log);
     let name = TopicPartition::new("t", partition);
-    let config = Arc::new(settings.log.clone());
+    let config = settings.log.clone();
     let log = directory.create_log(&name, topic_id, config, clock::now_ms());
     let opening = OpenPartitionArgs {
         topic: "t".into(),

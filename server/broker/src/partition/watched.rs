@@ -20,7 +20,7 @@ pub fn all() -> Vec<TopicIdPartition> {
 }
 
 impl Partition {
-    /// Called when a write or a flush begins. All other deadlines follow from one of these.
+    /// Called when a flush or a write with a task of its own begins. All other deadlines follow from the end of a write.
     pub(super) fn watch_deadlines(&self) {
         let add = || Watch(WATCHED.with_borrow_mut(|all| all.insert(self.key)));
         self.watch.borrow_mut().get_or_insert_with(add);

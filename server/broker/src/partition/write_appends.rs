@@ -115,8 +115,8 @@ impl Partition {
             }
             for (token, result) in finished.done.drain(..) {
                 state.on_written(&result, now);
-                let result = flushed.clone().and(result);
-                let result = result.map_err(|error| state.outcome_of(&error, now));
+                let result = flushed.as_ref().and(result.as_ref().copied());
+                let result = result.map_err(|error| state.outcome_of(error, now));
                 let leader = state.role.leader();
                 state.appends.on_written(token, result, leader, completed);
             }

@@ -1,19 +1,19 @@
 //! Decides, on the shard of the connection, which partitions of a produce request may be appended to, and on which shard.
 
-use std::borrow::Cow;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use coordinator::state_machine::ProducerIdAndEpoch;
 use coordinator::transaction::TransactionVersion;
 use engine::append::AppendOrigin;
+use node::TopicIdPartition;
 use node::state::rejected_first_batches::{ProducedBatch, ProducedTopic};
 use protocol::batch::BatchHeader;
 use protocol::error::ErrorCode;
-use protocol::ids::{PartitionIndex, Uuid};
+use protocol::ids::PartitionIndex;
 use protocol::messages::produce::PartitionProduceData;
-use protocol::messages::produce::in_frame::{ProduceRequest, TopicProduceData};
 
+use super::Topic;
 use super::check_records::usable_records;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::partition::{Acks, AppendOutcome};
@@ -47,9 +47,15 @@ pub struct Checker<'a> {
 
 /// A topic of the request.
 pub struct CheckedTopic<'a> {
-    name: Cow<'a, str>,
-    id: Uuid,
+    topic: Topic<'a>,
     route: Result<Rc<TopicRoute>, ErrorCode>,
+}
+
+/// The fields of a request before its topics.
+pub struct Head<'a> {
+    pub transactional_id: Option<&'a str>,
+    pub acks: i16,
+    pub timeout_ms: i32,
 }
 
 impl<'a> Checker<'a> {
@@ -57,17 +63,17 @@ impl<'a> Checker<'a> {
         shard: &'a Shard,
         request: &'a ApiRequest,
         authorizer: &'a RequestAuthorizer,
-        body: &'a ProduceRequest<'_>,
+        head: Head<'a>,
     ) -> Self {
-        if let (0 | 1, Some(status)) = (body.acks, shard.node.kraft_broker()) {
+        if let (0 | 1, Some(status)) = (head.acks, shard.node.kraft_broker()) {
             status.fail_over.on_early_acks();
         }
         Checker {
             shard,
             request,
             authorizer,
-            transactional_id: body.transactional_id.as_deref(),
-            acks: match body.acks {
+            transactional_id: head.transactional_id,
+            acks: match head.acks {
                 0 => Ok(Acks::None),
                 1 if shard.is_in_doubt.get() => Ok(Acks::LeaderInDoubt),
                 1 => Ok(Acks::Leader),
@@ -76,7 +82,7 @@ impl<'a> Checker<'a> {
             },
             transaction: None,
             origin: AppendOrigin::Client,
-            deadline: ring::timer::now() + Duration::from_millis(body.timeout_ms.max(0) as u64),
+            deadline: ring::timer::now() + Duration::from_millis(head.timeout_ms.max(0) as u64),
         }
     }
 
@@ -120,16 +126,13 @@ impl<'a> Checker<'a> {
         }
     }
 
-    pub fn topic<'t>(&self, topic: &TopicProduceData<'t>) -> CheckedTopic<'t> {
-        CheckedTopic {
-            name: topic.name.clone(),
-            id: topic.topic_id,
-            route: self.acks.and_then(|_| self.route(topic)),
-        }
+    pub fn topic<'t>(&self, topic: Topic<'t>) -> CheckedTopic<'t> {
+        let route = self.acks.and_then(|_| self.route(&topic));
+        CheckedTopic { topic, route }
     }
 
     /// Without the right to write, the error is the same whether a topic of that name exists or not.
-    fn route(&self, topic: &TopicProduceData<'_>) -> Result<Rc<TopicRoute>, ErrorCode> {
+    fn route(&self, topic: &Topic<'_>) -> Result<Rc<TopicRoute>, ErrorCode> {
         let authorize = |name| {
             self.authorizer
                 .check(AclOperation::Write, AclResource::Topic(name))
@@ -139,7 +142,7 @@ impl<'a> Checker<'a> {
             return (self.shard.route_by_name(&topic.name))
                 .ok_or(ErrorCode::UnknownTopicOrPartition);
         }
-        let route = self.shard.route_by_id(topic.topic_id);
+        let route = self.shard.route_by_id(topic.id);
         let route = route.ok_or(ErrorCode::UnknownTopicId)?;
         authorize(&route.name)?;
         Ok(route)
@@ -151,12 +154,19 @@ impl<'a> Checker<'a> {
         topic
     }
 
+    /// See [`Shard::prefetch`].
+    pub fn prefetch(&self, topic: &CheckedTopic<'_>, index: i32) {
+        if let Ok(route) = &topic.route {
+            (self.shard).prefetch(&TopicIdPartition::new(route.id, PartitionIndex(index)));
+        }
+    }
+
     pub fn partition(
         &self,
         topic: &CheckedTopic<'_>,
         part: &PartitionProduceData<'_>,
     ) -> Result<(ShardId, PartitionToAppend), AppendOutcome> {
-        let reject = |error| self.reject(topic, part, error);
+        let reject = |error| self.reject(&topic.topic, part, error);
         let route = topic.route.as_ref().map_err(|error| reject(*error))?;
         let (key, owner) = route.partition(self.shard, part.index).map_err(reject)?;
         // Only coordinators write to internal topics, whose content they keep in memory.
@@ -175,7 +185,7 @@ impl<'a> Checker<'a> {
 
     fn reject(
         &self,
-        topic: &CheckedTopic<'_>,
+        topic: &Topic<'_>,
         part: &PartitionProduceData<'_>,
         error: ErrorCode,
     ) -> AppendOutcome {

@@ -3,11 +3,11 @@
 
 use std::rc::Rc;
 
-use protocol::messages::produce::in_frame::ProduceRequest;
+use protocol::messages::produce::in_frame::{ProduceRequest, TopicProduceData};
 
-use super::Produces;
-use super::check::Checker;
+use super::check::{Checker, Head};
 use super::respond::Response;
+use super::{Produces, Topic};
 use crate::authorizer::RequestAuthorizer;
 use crate::partition_walker::{PartitionWalker, Step, yield_between_steps};
 use crate::request::{ApiRequest, RequestOutcome};
@@ -22,7 +22,12 @@ pub async fn handle(
     authorizer: RequestAuthorizer,
 ) -> RequestOutcome {
     let body = request.body(ProduceRequest::decode)?;
-    let mut checker = Checker::new(&shard, &request, &authorizer, &body);
+    let head = Head {
+        transactional_id: body.transactional_id.as_deref(),
+        acks: body.acks,
+        timeout_ms: body.timeout_ms,
+    };
+    let mut checker = Checker::new(&shard, &request, &authorizer, head);
     let mut walker = PartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
     for (n, step) in walker.clone().enumerate() {
         if let Step::Partition(part) = step {
@@ -32,13 +37,14 @@ pub async fn handle(
     }
     // Its messages must not overtake the appends of earlier requests.
     Produces::of(&shard).lists.send();
-    let (mut response, mut topic) = (Response::begin(&shard, &request, &body, 0), None);
+    let mut response = Response::begin(&shard, &request, body.acks, body.topic_data.len(), 0);
+    let mut topic = None;
     loop {
         let chunk = walker.clone();
         let mut partitions = PartitionsByShard::default();
         for step in walker.chunk() {
             match step {
-                Step::Topic(next) => topic = Some(checker.topic(&next)),
+                Step::Topic(next) => topic = Some(checker.topic(topic_of(next))),
                 Step::Partition(part) => {
                     match checker.partition(topic.as_ref().expect("it has a topic"), &part) {
                         Ok((owner, part)) => partitions.add(owner, part),
@@ -61,14 +67,26 @@ pub async fn handle(
                     .await
             }
         };
-        chunk
-            .with_results(outcomes)
-            .for_each(|step| response.add(step));
+        for step in chunk.with_results(outcomes) {
+            response.add(match step {
+                Step::Topic(topic) => Step::Topic(topic_of(topic)),
+                Step::Partition((part, outcome)) => Step::Partition((part.index, outcome)),
+                Step::End => Step::End,
+            });
+        }
         if walker.is_done() {
             return response.finish();
         }
         ring::yield_now().await;
         // The owners may have changed meanwhile.
         topic = topic.map(|it| checker.route_again(it));
+    }
+}
+
+fn topic_of(data: TopicProduceData<'_>) -> Topic<'_> {
+    Topic {
+        name: data.name,
+        id: data.topic_id,
+        partitions: data.partition_data.len(),
     }
 }

@@ -10,22 +10,23 @@ use node::TopicIdPartition;
 use node::metrics::requests::count_error_codes;
 use protocol::error::{ErrorCode, ResponseErrorCodeCounts};
 use protocol::ids::{PartitionIndex, Uuid};
-use protocol::messages::produce::in_frame::{ProduceRequest, TopicProduceData};
 use protocol::messages::produce::{
-    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData,
-    PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
+    ProduceResponse, TopicProduceResponse,
 };
 use protocol::wire::WireEncoder;
 
+use super::Topic;
 use crate::leader_hints::{LeaderHints, NO_HINT, node_endpoints};
 use crate::partition::AppendOutcome;
-use crate::partition_walker::{PartitionWalker, Step};
+use crate::partition_walker::Step;
 use crate::request::{ApiRequest, CloseReason, EncodedResponse, RequestOutcome};
 use crate::shard::Shard;
 
 const LEADER_HINTS_SINCE: i16 = 10;
 
-type ResponseStep<'a> = Step<TopicProduceData<'a>, (PartitionProduceData<'a>, AppendOutcome)>;
+/// A partition has its index.
+pub type ResponseStep<'a> = Step<Topic<'a>, (i32, AppendOutcome)>;
 
 /// A response that has the outcomes of some partitions.
 pub struct Response<'a> {
@@ -43,32 +44,19 @@ enum Body {
     Omitted(ResponseErrorCodeCounts),
 }
 
-/// The response with the outcomes of all partitions, in the order of the request.
-pub fn whole(
-    shard: &Shard,
-    request: &ApiRequest,
-    outcomes: impl ExactSizeIterator<Item = AppendOutcome>,
-) -> RequestOutcome {
-    let body = request.body(ProduceRequest::decode)?;
-    let mut response = Response::begin(shard, request, &body, outcomes.len());
-    let walker = PartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
-    Step::with_results(walker, outcomes).for_each(|step| response.add(step));
-    response.finish()
-}
-
 impl<'a> Response<'a> {
     /// Makes room for a number of `partitions` at once.
     pub fn begin(
         shard: &'a Shard,
         request: &'a ApiRequest,
-        asked: &ProduceRequest<'_>,
+        acks: i16,
+        topics: usize,
         partitions: usize,
     ) -> Self {
-        let body = if asked.acks == 0 {
+        let body = if acks == 0 {
             Body::Omitted(ResponseErrorCodeCounts::default())
         } else {
             let mut encoder = request.begin_response_of(partitions);
-            let topics = asked.topic_data.len();
             ProduceResponse::default().begin(&mut encoder, request.version(), topics);
             Body::Encoded(encoder)
         };
@@ -84,15 +72,15 @@ impl<'a> Response<'a> {
     pub fn add(&mut self, step: ResponseStep<'a>) {
         let mut leader = NO_HINT;
         match &step {
-            Step::Topic(topic) => self.topic = (topic.name.clone(), topic.topic_id),
-            Step::Partition((part, outcome)) => {
+            Step::Topic(topic) => self.topic = (topic.name.clone(), topic.id),
+            Step::Partition((index, outcome)) => {
                 let waited = Duration::from_micros(outcome.remote_time_us.into());
                 self.request.metrics.on_partition_waited(waited);
                 if outcome.error != ErrorCode::None {
                     // No write has read the clock, whose latest reading ends the request's local time.
                     ring::timer::read_clock();
-                    log_rejection(self.request, &self.topic_name(), part.index, outcome);
-                    leader = self.hint(part.index, outcome.error).unwrap_or(NO_HINT);
+                    log_rejection(self.request, &self.topic_name(), *index, outcome);
+                    leader = self.hint(*index, outcome.error).unwrap_or(NO_HINT);
                 }
             }
             Step::End => {}
@@ -185,15 +173,15 @@ fn write(
         Step::Topic(topic) => {
             let response = TopicProduceResponse {
                 name: topic.name,
-                topic_id: topic.topic_id,
+                topic_id: topic.id,
                 ..Default::default()
             };
-            response.begin_partition_responses(encoder, version, topic.partition_data.len());
+            response.begin_partition_responses(encoder, version, topic.partitions);
         }
-        Step::Partition((part, outcome)) => {
+        Step::Partition((index, outcome)) => {
             let details = outcome.details.map(|it| *it).unwrap_or_default();
             let response = PartitionProduceResponse {
-                index: part.index,
+                index,
                 error_code: outcome.error.code(),
                 base_offset: outcome.base_offset.0,
                 log_append_time_ms: outcome.log_append_time.0,

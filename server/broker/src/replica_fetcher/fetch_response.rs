@@ -36,7 +36,8 @@ impl ReplicaFetcher {
                 let key = TopicIdPartition::new(topic_id, PartitionIndex(data.partition_index));
                 let replica = self.replicas.borrow().get(&key).cloned();
                 if let Some(replica) = replica {
-                    replica.partition.prefetch(Log::prefetch_for_append);
+                    replica.partition.prefetch();
+                    replica.partition.prefetch_parts(Log::prefetch_for_append);
                     self.take_partition(shard, &replica, &received.frame, data);
                 }
             }

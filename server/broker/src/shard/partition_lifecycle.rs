@@ -43,7 +43,7 @@ impl Shard {
     ) -> Result<OpenPartitionArgs<'a>, LogOpenError> {
         let directories = self.node.directories.clone();
         let name = TopicPartition::new(topic, key.partition);
-        let config = Arc::new(settings.log.clone());
+        let config = settings.log.clone();
         let log = ring::offload(move || match absence {
             MissingLogReason::NewReplica(id) => directories.create_log(&name, id, config),
             MissingLogReason::Missing(id) => directories.create_missing_log(&name, id, config),

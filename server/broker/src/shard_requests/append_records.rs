@@ -49,6 +49,7 @@ impl ShardRequest for AppendShardRequest {
     fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<AppendOutcome>>) {
         let gather = ResultCollector::new(self.partitions.len(), |outcomes| done.put(outcomes));
         for (slot, requested) in self.partitions.into_iter().enumerate() {
+            shard.prefetch(&requested.key);
             requested.append(shard, self.params, gather.clone(), slot);
         }
     }
@@ -92,7 +93,7 @@ impl PartitionToAppend {
                 None => ErrorCode::UnknownTopicOrPartition,
             }
         })?;
-        partition.prefetch(Log::prefetch_for_append);
+        partition.prefetch_parts(Log::prefetch_for_append);
         if params.acks == Acks::All {
             let in_sync = partition.require_in_sync();
             in_sync.map_err(|error| reject(&partition.topic, error))?;

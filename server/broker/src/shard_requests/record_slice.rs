@@ -85,7 +85,9 @@ impl RecordSlice {
     /// Adds it to what is sent.
     pub fn send(self, pieces: &mut Vec<Piece>) {
         match self {
-            Self::Tail(slice) => pieces.extend(slice.into_pieces().map(Piece::Bytes)),
+            Self::Tail(slice) => slice
+                .into_pieces()
+                .for_each(|it| pieces.push(Piece::Bytes(it))),
             Self::File(slice) => pieces.push(Piece::File {
                 file: slice.file,
                 position: slice.position,

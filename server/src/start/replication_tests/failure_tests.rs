@@ -20,7 +20,7 @@ impl TestNode {
         let node = &self.shard.node;
         let settings = node.topic_settings(&self.shard.image(), "t");
         let name = TopicPartition::new("t", SECOND.partition);
-        let config = Arc::new(settings.log.clone());
+        let config = settings.log.clone();
         let opening = OpenPartitionArgs {
             topic: "t".into(),
             key: SECOND,

@@ -106,7 +106,7 @@ impl ShardRequest for ReopenWithTopicIdShardRequest {
             }
             let settings = shard.node.topic_settings(&self.image.newest(), &self.topic);
             // Changes of settings have not reached the log without its id, and retention applies from now on.
-            log.set_config(Arc::new(settings.log.clone()));
+            log.set_config(settings.log.clone());
             let opening = OpenPartitionArgs {
                 topic: self.topic,
                 key: self.key,

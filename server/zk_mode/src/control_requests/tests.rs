@@ -202,7 +202,7 @@ impl Broker {
             partition: PartitionIndex(partition),
         };
         let name = TopicPartition::new("t", key.partition);
-        let config = Arc::new(settings.log.clone());
+        let config = settings.log.clone();
         let log = node.directories.create_log(&name, TOPIC, config).unwrap();
         let opening = OpenPartitionArgs {
             topic: "t".into(),

@@ -106,7 +106,7 @@ fn nothing_is_removed_from_a_log_until_the_settings_of_its_topic_are_read() {
             let wanted = shard.node.topic_settings(&shard.image(), "t").log;
             let known = shard.partitions_of_known_topics();
             assert_eq!(known.len(), 1);
-            assert_eq!(**known[0].log().unwrap().config(), wanted);
+            assert_eq!(*known[0].log().unwrap().config(), wanted);
         });
     }
 }
@@ -126,6 +126,6 @@ fn a_log_has_the_retention_of_its_topic_as_soon_as_it_has_the_id() {
         let wanted = shard.node.topic_settings(&queue.image.newest(), "t").log;
         assert_ne!(wanted, shard.node.topic_settings(&shard.image(), "t").log);
         let partition = broker.partition(0).unwrap();
-        assert_eq!(**partition.log().unwrap().config(), wanted);
+        assert_eq!(*partition.log().unwrap().config(), wanted);
     });
 }
