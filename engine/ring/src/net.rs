@@ -9,6 +9,7 @@ use crate::descriptor::{SharedFd, owned_or_errno};
 use crate::driver::{IoOperationFuture, Syscall};
 use crate::executor::with_core;
 use crate::in_flight::{IoOperationResources, RawSocketAddress};
+use crate::send_chunks::bytes_or_errno;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
@@ -201,6 +202,16 @@ impl TcpStream {
                 Err(error) => return (Err(error), buffer),
             }
         }
+    }
+
+    /// Appends up to `bytes_max` bytes that have arrived to a buffer with room, and returns their number. `WouldBlock`
+    /// if there are none. No other receive may be in flight.
+    pub fn recv_now(&self, buffer: &mut PooledBuffer, bytes_max: usize) -> io::Result<usize> {
+        let (from, spare) = (self.descriptor().raw(), buffer.spare_mut());
+        let (into, len) = (spare.as_mut_ptr().cast(), spare.len().min(bytes_max));
+        // SAFETY: the buffer is borrowed through the call, and has room for `len` bytes.
+        let received = unsafe { libc::recv(from, into, len, libc::MSG_DONTWAIT) };
+        bytes_or_errno(received).inspect(|bytes| buffer.advance(*bytes))
     }
 
     /// Number of bytes waiting in the receive buffer.

@@ -176,6 +176,6 @@ impl TcpStream {
     }
 }
 
-fn bytes_or_errno(returned: libc::ssize_t) -> io::Result<usize> {
+pub(crate) fn bytes_or_errno(returned: libc::ssize_t) -> io::Result<usize> {
     usize::try_from(returned).map_err(|_| io::Error::last_os_error())
 }

@@ -13,7 +13,7 @@ pub mod reload_stores;
 pub(crate) mod tls_handshake;
 mod tls_stream;
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::io;
 
 use bytes::Bytes;
@@ -22,6 +22,10 @@ use security::tls::{TlsFailure, TlsPeerRole};
 
 use crate::request::frame::{FrameError, FrameReader};
 use crate::transport::tls_stream::TlsConnectionState;
+
+/// A receive that fills its room has probably left bytes in the socket. Those are received in the same turn, up to about this
+/// many. So requests that have arrived together share one write, one send of their responses, and one fetch of each reader.
+const BYTES_PER_TURN: usize = 256 << 10;
 
 /// Why a connection cannot continue.
 #[derive(Debug, thiserror::Error)]
@@ -45,6 +49,8 @@ impl TransportError {
 pub struct Transport {
     socket: TcpStream,
     tls: OnceCell<Box<TlsConnectionState>>,
+    /// What is left of [`BYTES_PER_TURN`]. 0 if the next receive waits for another turn.
+    left_in_turn: Cell<usize>,
 }
 
 impl Transport {
@@ -53,6 +59,7 @@ impl Transport {
         Transport {
             socket,
             tls: OnceCell::new(),
+            left_in_turn: Cell::new(0),
         }
     }
 
@@ -68,9 +75,23 @@ impl Transport {
         if let Some(tls) = self.tls.get() {
             return tls.receive(&self.socket, reader, frames).await;
         }
-        let (buffer, limit) = reader.take_buffer();
-        let (received, buffer) = self.socket.recv_at_most(buffer, limit).await;
-        let received = received?;
+        let (mut buffer, limit) = reader.take_buffer();
+        let (room, mut left) = (limit.min(buffer.spare_bytes()), self.left_in_turn.take());
+        let received = match (left > 0).then(|| self.socket.recv_now(&mut buffer, limit)) {
+            Some(Ok(received)) => received,
+            Some(Err(error)) if error.kind() != io::ErrorKind::WouldBlock => {
+                return Err(error.into());
+            }
+            _ => {
+                let received;
+                (received, buffer) = self.socket.recv_at_most(buffer, limit).await;
+                left = BYTES_PER_TURN;
+                received?
+            }
+        };
+        if received == room {
+            self.left_in_turn.set(left.saturating_sub(received));
+        }
         reader.put_buffer(buffer, frames)?;
         Ok(received)
     }
@@ -122,6 +143,7 @@ impl Transport {
         Transport {
             socket: self.socket.hand_over(),
             tls: tls.map_or_else(OnceCell::new, OnceCell::from),
+            left_in_turn: Cell::new(0),
         }
     }
 

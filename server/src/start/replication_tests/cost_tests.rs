@@ -1,4 +1,4 @@
-//! Counts the allocations and tasks of small requests, on a node with two shards, and the fetches of a follower.
+//! Counts the allocations and tasks of small requests, their writes, and the fetches of a follower.
 //!
 //! The client runs on the node's thread, but encodes and decodes outside the counted time.
 
@@ -61,26 +61,18 @@ impl Client {
 
     /// Returns the body of the response.
     fn call(&mut self, key: ApiKey, body: impl FnOnce(&mut WireEncoder)) -> (Cost, Bytes) {
-        let mut encoder = WireEncoder::new();
-        encoder.i32(0);
-        let version = VERSION.min(key.spec().version_max);
-        let header = RequestHeader {
-            request_api_key: key.code(),
-            request_api_version: version,
-            ..Default::default()
-        };
-        header
-            .encode(&mut encoder, key.spec().request_header_version(version))
-            .unwrap();
-        body(&mut encoder);
-        let size = encoder.len() as i32 - 4;
-        encoder.patch_i32(0, size);
-        let request = vec![Piece::Bytes(encoder.finish().bytes.into())];
-        let (mut frames, mut tasks) = (Vec::with_capacity(1), 0);
+        let (cost, mut bodies) = self.send_together(key, vec![frame(key, body)]);
+        (cost, bodies.remove(0))
+    }
+
+    /// The node receives nothing before all requests have arrived.
+    fn send_together(&mut self, key: ApiKey, requests: Vec<Piece>) -> (Cost, Vec<Bytes>) {
+        let (count, mut tasks) = (requests.len(), 0);
+        let mut frames = Vec::with_capacity(count);
         let exchange = async {
             let before = ring::tasks_spawned();
-            self.stream.send_pieces(request).await.unwrap();
-            while frames.is_empty() {
+            self.stream.send_pieces(requests).await.unwrap();
+            while frames.len() < count {
                 let (buffer, limit) = self.reader.take_buffer();
                 let (received, buffer) = self.stream.recv_at_most(buffer, limit).await;
                 assert_ne!(received.unwrap(), 0);
@@ -90,39 +82,21 @@ impl Client {
         };
         let allocations =
             allocation_counter::measure(|| self.runtime.block_on(exchange)).count_total;
-        let mut decoder = WireDecoder::new(&frames[0]);
-        ResponseHeader::decode(&mut decoder, key.spec().response_header_version(version)).unwrap();
-        let body = frames[0].slice(frames[0].len() - decoder.remaining()..);
-        (Cost { allocations, tasks }, body)
+        let version = key.spec().response_header_version(version_of(key));
+        let body = |frame: &Bytes| {
+            let mut decoder = WireDecoder::new(frame);
+            ResponseHeader::decode(&mut decoder, version).unwrap();
+            frame.slice_ref(decoder.rest())
+        };
+        (
+            Cost { allocations, tasks },
+            frames.iter().map(body).collect(),
+        )
     }
 
     /// Appends the batch with this number to the first partitions, as an idempotent producer.
     fn produce(&mut self, partitions: i32, number: i32) -> Cost {
-        let options = BatchOptions {
-            producer_id: ProducerId(7),
-            producer_epoch: ProducerEpoch(0),
-            base_sequence: number,
-            ..Default::default()
-        };
-        let batch = batch(b"value", options);
-        let data = |index| PartitionProduceData {
-            index,
-            records: Some(Records::Bytes((&*batch).into())),
-        };
-        let topic = TopicProduceData {
-            name: "t".into(),
-            partition_data: (0..partitions).map(data).collect(),
-            ..Default::default()
-        };
-        let request = ProduceRequest {
-            acks: -1,
-            timeout_ms: 20_000,
-            topic_data: vec![topic],
-            ..Default::default()
-        };
-        let (cost, body) = self.call(ApiKey::Produce, |encoder| {
-            request.encode(encoder, VERSION).unwrap()
-        });
+        let (cost, body) = self.call(ApiKey::Produce, produce(partitions, number, b"value"));
         let response = ProduceResponse::decode(&mut WireDecoder::new(&body), VERSION).unwrap();
         let appended = response.responses[0].partition_responses.iter();
         assert_eq!(
@@ -143,6 +117,56 @@ impl Drop for Client {
     }
 }
 
+fn version_of(key: ApiKey) -> i16 {
+    VERSION.min(key.spec().version_max)
+}
+
+fn frame(key: ApiKey, body: impl FnOnce(&mut WireEncoder)) -> Piece {
+    let (mut encoder, version) = (WireEncoder::new(), version_of(key));
+    encoder.i32(0);
+    let header = RequestHeader {
+        request_api_key: key.code(),
+        request_api_version: version,
+        ..Default::default()
+    };
+    header
+        .encode(&mut encoder, key.spec().request_header_version(version))
+        .unwrap();
+    body(&mut encoder);
+    let size = encoder.len() as i32 - 4;
+    encoder.patch_i32(0, size);
+    Piece::Bytes(encoder.finish().bytes.into())
+}
+
+/// The body of [`Client::produce`].
+fn produce(partitions: i32, number: i32, value: &[u8]) -> impl FnOnce(&mut WireEncoder) {
+    let options = BatchOptions {
+        producer_id: ProducerId(7),
+        producer_epoch: ProducerEpoch(0),
+        base_sequence: number,
+        ..Default::default()
+    };
+    let batch = batch(value, options);
+    move |encoder| {
+        let data = |index| PartitionProduceData {
+            index,
+            records: Some(Records::Bytes((&*batch).into())),
+        };
+        let topic = TopicProduceData {
+            name: "t".into(),
+            partition_data: (0..partitions).map(data).collect(),
+            ..Default::default()
+        };
+        let request = ProduceRequest {
+            acks: -1,
+            timeout_ms: 20_000,
+            topic_data: vec![topic],
+            ..Default::default()
+        };
+        request.encode(encoder, VERSION).unwrap()
+    }
+}
+
 /// The median of the later rounds.
 fn usual(round: impl FnMut(i32) -> Cost) -> Cost {
     let mut costs = Vec::from_iter((0..ROUNDS).map(round)).split_off(ROUNDS as usize / 2);
@@ -158,6 +182,38 @@ fn a_further_partition_of_a_produce_request_costs_no_allocation_and_no_task() {
     };
     let (few, many) = (cost_of(FEW), cost_of(MANY));
     assert!(many <= few && many.tasks == 0, "{few:?}, but {many:?}");
+}
+
+#[test]
+fn requests_that_arrive_together_share_a_write() {
+    let mut client = Client::of(TestNode::alone(1, &[("num.shards", "1")]));
+    let mut writes = Vec::from_iter((0..ROUNDS).map(|round| {
+        let request = |at| frame(ApiKey::Produce, produce(1, 2 * round + at, &[0; 20_000]));
+        let (_, bodies) = client.send_together(ApiKey::Produce, vec![request(0), request(1)]);
+        let last = ProduceResponse::decode(&mut WireDecoder::new(&bodies[1]), VERSION).unwrap();
+        let offset = last.responses[0].partition_responses[0].base_offset;
+        assert_eq!(offset, i64::from(2 * round + 1));
+        client.node.shard.log_writer.writes.take()
+    }));
+    // A turn that the machine delays may end between the two.
+    writes.sort_unstable();
+    assert_eq!(writes[writes.len() / 2], 1, "{writes:?}");
+}
+
+#[test]
+fn a_produce_request_with_thousands_of_empty_topics_is_served_in_steps() {
+    let mut client = Client::start();
+    let request = ProduceRequest {
+        acks: -1,
+        topic_data: vec![TopicProduceData::default(); 2100],
+        ..Default::default()
+    };
+    // The first request also starts tasks of the shard.
+    client.produce(1, 0);
+    let (cost, body) = client.call(ApiKey::Produce, |it| request.encode(it, VERSION).unwrap());
+    let response = ProduceResponse::decode(&mut WireDecoder::from_peer(&body), VERSION).unwrap();
+    assert_eq!(response.responses.len(), 2100);
+    assert!(cost.tasks > 0, "{cost:?}");
 }
 
 #[test]
