@@ -226,7 +226,7 @@ impl Journal {
             Ok(()) => {
                 let entries = &mut records.other.entries;
                 self.new_entries.update(|it| it + entries.len() as u64);
-                // Each unlock waits for its push, so those could not load their memory at the same time.
+                // An unlock waits until its push has reached the cache, so the lists would otherwise be loaded one by one.
                 entries.iter().for_each(|it| it.0.pending().prefetch());
                 for (attachment, batches) in entries.drain(..) {
                     attachment.pending().push(batches);

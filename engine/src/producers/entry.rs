@@ -123,7 +123,7 @@ impl ProducerStateEntry {
         batches_count: 0,
     };
 
-    /// Returns why a data batch is rejected.
+    /// Checks whether a data batch may be added.
     pub(crate) fn check_data(
         &self,
         batch: &DataBatchForProducerState,

@@ -8,7 +8,7 @@
 //! requires, within the limits of `pending_logins`.
 //!
 //! Invariants: requests are started in the order in which they arrive, none before the login, and none once the
-//! node stops (`drain`).
+//! node stops (`drain`) or an earlier request has failed in a way that closes the connection.
 
 pub mod authentication;
 pub mod client_software;
@@ -279,7 +279,8 @@ impl ClientConnection {
                 affinity.on_request(&frame);
                 self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
                 self.wait_for_quotas(shard, &mut priority).await;
-                if !shard.is_stopping() && self.authenticate(shard, &mut sasl, &frame).await {
+                let is_ending = shard.is_stopping() || self.responses.is_closing();
+                if !is_ending && self.authenticate(shard, &mut sasl, &frame).await {
                     self.begin(shard, dispatcher, &frame, times).await;
                 }
             }

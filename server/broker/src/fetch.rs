@@ -71,7 +71,7 @@ pub struct Fetches {
     lists: Rc<Lists<Row>>,
     /// Each with the key of a fetch that waits.
     deadlines: RefCell<BTreeSet<(Instant, usize)>>,
-    /// When the shard's task looks at `deadlines` next.
+    /// When `expire_forever` looks at `deadlines` next.
     timer: Cell<Option<Instant>>,
     timer_changed: LocalNotify,
     woken: Rc<Woken>,
@@ -79,7 +79,7 @@ pub struct Fetches {
 
 impl PerShardService for OnceCell<Rc<Fetches>> {}
 
-/// What the shard's task for fetches is to look at.
+/// What `wake_forever` is to look at.
 #[derive(Default)]
 struct Woken {
     /// The sessions whose parts have got what their fetches lack.

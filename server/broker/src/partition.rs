@@ -336,7 +336,7 @@ impl Partition {
         ring::prefetch::shared(self);
     }
 
-    /// The same for what the next step reaches through pointers, which waits for the partition itself.
+    /// Begins to load what the next step reaches through pointers. Waits until the partition itself is loaded.
     pub(crate) fn prefetch_parts(&self, of_log: impl FnOnce(&Log)) {
         let state = self.state.borrow();
         state.log.get().map(of_log);

@@ -116,7 +116,7 @@ impl Produces {
         })
     }
 
-    /// Starts a request that is not large and has no transactional id. It is decoded completely, and only once.
+    /// Starts a request that is not large and has no transactional id. Its arrays are decoded at once.
     pub fn begin(self: &Rc<Self>, shard: &Shard, request: ApiRequest, response: PendingResponse) {
         let body = match request.body(ProduceRequest::decode) {
             Ok(body) => body,

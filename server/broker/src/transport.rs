@@ -78,7 +78,8 @@ impl Transport {
         let (mut buffer, limit) = reader.take_buffer();
         let (room, mut left) = (limit.min(buffer.spare_bytes()), self.left_in_turn.take());
         let received = match (left > 0).then(|| self.socket.recv_now(&mut buffer, limit)) {
-            Some(Ok(received)) => received,
+            // The end of the stream waits for a turn, in which responses can still be sent.
+            Some(Ok(received @ 1..)) => received,
             Some(Err(error)) if error.kind() != io::ErrorKind::WouldBlock => {
                 return Err(error.into());
             }

@@ -19,7 +19,7 @@ use super::throttled_replicas::{ThrottledPartitions, ThrottledReplicas};
 /// The effective settings of a topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicSettings {
-    /// The logs that get it share it, so it stays in the CPU's cache.
+    /// Shared by the topic's logs, so that it stays in the CPU's cache.
     pub log: Arc<LogConfig>,
     pub min_insync_replicas: usize,
     pub conversion: DownConversionSettings,

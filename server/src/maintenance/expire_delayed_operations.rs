@@ -11,7 +11,7 @@ use crate::maintenance::failed_directories;
 
 /// How often deadlines are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// The first check of each round visits all partitions. The others visit only those in [`watched`].
+/// The first check of each round visits all partitions. The others visit only those in [`watched`], and those that are being written.
 const CHECKS_PER_ROUND: usize = 20;
 
 /// Checks the shard's partitions for as long as the shard runs.
@@ -29,10 +29,8 @@ pub async fn expire_forever(shard: Rc<Shard>) {
         let partitions = match number {
             0 => shard.partitions(),
             _ => {
-                let watched = watched::all()
-                    .into_iter()
-                    .filter_map(|key| shard.partition(&key));
-                watched.chain(shard.log_writer.writing()).collect()
+                let keys = [watched::all(), shard.log_writer.writing()].concat();
+                Vec::from_iter(keys.iter().filter_map(|key| shard.partition(key)))
             }
         };
         for partition in partitions {

@@ -28,7 +28,8 @@ use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, MemoryPermit};
 
 /// The memory of smaller frames is not estimated.
 const WEIGHED_BYTES_MIN: usize = 16 * 1024;
-/// The same for Produce, whose elements are kept until its response. Each has at least 3 bytes, so a smaller one is not large.
+/// The same for Produce, whose elements are kept until its response. An element has at least 3 bytes, so a smaller frame
+/// cannot be a large request.
 const WEIGHED_PRODUCE_BYTES_MIN: usize = 3 * LARGE_REQUEST_BYTES / BYTES_PER_ELEMENT;
 /// The memory needed to serve one element of an array, except for long strings.
 const BYTES_PER_ELEMENT: usize = 128;
@@ -231,7 +232,7 @@ impl Dispatcher {
 
 impl Head<'_> {
     /// Estimates the memory that the request needs in addition to its frame, from its number of elements.
-    /// Returns 0 if that is little or the body is invalid.
+    /// Returns 0 if that is little.
     pub fn weight_bytes(&self) -> usize {
         let bytes = self.frame.len();
         let bytes_min = match self.key {
@@ -243,11 +244,11 @@ impl Head<'_> {
         }
         let mut decoder = WireDecoder::new(&self.frame[self.body_at..]);
         match self.api.weight {
-            Weight::Elements(walk) if walk(&mut decoder, self.header.request_api_version) => {
+            // The handler of an invalid request may decode the elements before the error.
+            Weight::Elements(walk) => {
+                walk(&mut decoder, self.header.request_api_version);
                 decoder.elements_seen().saturating_mul(BYTES_PER_ELEMENT)
             }
-            // An invalid request is rejected by its handler and takes no memory.
-            Weight::Elements(_) => 0,
             Weight::Bytes => (bytes * BYTES_PER_BYTE_DECODED).min(request::budget_bytes(bytes)),
         }
     }

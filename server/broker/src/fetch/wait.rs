@@ -29,7 +29,8 @@ use crate::shard_requests::remote_reads::{ERROR_DELAY, StoreWait};
 
 /// A write to the page cache takes much less, unless its disk stalls.
 const WRITE_WAIT_MAX: Duration = Duration::from_millis(1);
-/// A later timer is left running when its fetch ends. Most fetches end early, and the next one has a later deadline.
+/// When a fetch ends, its timer is cancelled only if it is due within this time. A consumer's fetches mostly end early, and
+/// one timer can outlast many of them.
 const TIMER_CANCELLED_WITHIN: Duration = Duration::from_millis(50);
 
 pub struct Fetch {
@@ -227,7 +228,7 @@ impl Fetches {
         };
         self.deadlines.borrow_mut().remove(&(until, fetch.id.key));
         fetch.waited += time.end();
-        // It would wake the shard for nothing.
+        // The timer would soon wake the shard for nothing.
         if self.timer.get() == Some(until) && until < ring::timer::now() + TIMER_CANCELLED_WITHIN {
             self.timer_changed.notify();
         }

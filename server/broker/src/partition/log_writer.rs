@@ -14,7 +14,7 @@ use std::task::{Context, Poll};
 use engine::journal::{Durability, Journals};
 use engine::log::Log;
 use engine::{CompletedAppend, RunningLogWrite};
-use node::clock;
+use node::{TopicIdPartition, clock};
 use ring::event::{LocalNotify, first_of};
 use ring::{MountedFileSystem, PendingWrite};
 
@@ -60,10 +60,10 @@ struct InFlight {
 impl LogWriter {
     /// The partitions whose writes are in flight here. Most of those end long before the next check of deadlines, so they
     /// are not among the `watched` ones.
-    pub fn writing(&self) -> Vec<Rc<Partition>> {
+    pub fn writing(&self) -> Vec<TopicIdPartition> {
         let in_flight = self.in_flight.borrow();
         let writes = in_flight.groups.iter().flat_map(|it| &it.writes);
-        writes.map(|(partition, _)| partition.clone()).collect()
+        writes.map(|(partition, _)| partition.key).collect()
     }
 
     pub(super) fn add(self: &Rc<Self>, partition: Rc<Partition>) {

@@ -1,4 +1,5 @@
 //! Remembers the partitions of a shard that may have a deadline, so that the frequent check need not visit idle ones.
+//! The `log_writer` has a list of its own for its writes.
 
 use std::cell::RefCell;
 

@@ -25,7 +25,7 @@ use crate::shard::Shard;
 
 const LEADER_HINTS_SINCE: i16 = 10;
 
-/// A partition has its index.
+/// The step of a partition has its index and its outcome.
 pub type ResponseStep<'a> = Step<Topic<'a>, (i32, AppendOutcome)>;
 
 /// A response that has the outcomes of some partitions.
@@ -45,18 +45,18 @@ enum Body {
 }
 
 impl<'a> Response<'a> {
-    /// Makes room for a number of `partitions` at once.
+    /// Makes room for a number of `steps` at once.
     pub fn begin(
         shard: &'a Shard,
         request: &'a ApiRequest,
         acks: i16,
         topics: usize,
-        partitions: usize,
+        steps: usize,
     ) -> Self {
         let body = if acks == 0 {
             Body::Omitted(ResponseErrorCodeCounts::default())
         } else {
-            let mut encoder = request.begin_response_of(partitions);
+            let mut encoder = request.begin_response_of(steps);
             ProduceResponse::default().begin(&mut encoder, request.version(), topics);
             Body::Encoded(encoder)
         };

@@ -24,6 +24,7 @@ pub struct ResponseQueue {
     slots: RefCell<VecDeque<Option<QueuedResponse>>>,
     /// The number of the request at the front.
     front: Cell<u64>,
+    is_closing: Cell<bool>,
     changed: LocalNotify,
     drained: LocalNotify,
 }
@@ -57,6 +58,11 @@ impl ResponseQueue {
     /// Whether no request is in flight.
     pub fn is_empty(&self) -> bool {
         self.slots.borrow().is_empty()
+    }
+
+    /// Whether a request has an outcome that closes the connection.
+    pub fn is_closing(&self) -> bool {
+        self.is_closing.get()
     }
 
     /// Waits until fewer than `requests` are in flight.
@@ -119,6 +125,7 @@ impl ResponseSlot {
 
     fn put(&mut self, outcome: RequestOutcome, times: Option<CompletedRequestTimes>) {
         self.filled = true;
+        self.queue.is_closing.update(|it| it || outcome.is_err());
         let index = (self.number - self.queue.front.get()) as usize;
         self.queue.slots.borrow_mut()[index] = Some(QueuedResponse { outcome, times });
         if index == 0 {

@@ -201,6 +201,24 @@ fn requests_that_arrive_together_share_a_write() {
 }
 
 #[test]
+fn no_request_begins_after_one_that_closes_the_connection() {
+    let mut client = Client::of(TestNode::alone(1, &[("num.shards", "1")]));
+    let without_body = frame(ApiKey::Produce, |_| {});
+    let requests = vec![
+        without_body,
+        frame(ApiKey::Produce, produce(1, 0, b"value")),
+    ];
+    client.runtime.block_on(async {
+        client.stream.send_pieces(requests).await.unwrap();
+        let (received, _) = client.stream.recv(Default::default()).await;
+        assert_eq!(received.unwrap_or(0), 0);
+        let partition = client.node.owner_of(0).1;
+        assert_eq!(append(&partition, Acks::All, b"x").await, ErrorCode::None);
+        assert_eq!(partition.high_watermark(), Offset(1));
+    });
+}
+
+#[test]
 fn a_produce_request_with_thousands_of_empty_topics_is_served_in_steps() {
     let mut client = Client::start();
     let request = ProduceRequest {
