@@ -143,6 +143,8 @@ impl Log {
             None => active.file.shared().prefetch(),
         }
         active.file.tail().prefetch();
+        // Loads that begin together take no longer than one.
+        self.prefetch_for_finish();
     }
 
     /// The same for [`Log::finish_write`].

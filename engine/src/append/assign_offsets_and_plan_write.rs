@@ -6,7 +6,7 @@
 //! the old one.
 
 use crate::append::check_batches_and_enqueue::{
-    AppendQueue, QueuedAppend, QueuedLogAppendBatch, TimestampCheck,
+    QueuedAppend, QueuedLogAppendBatch, TimestampCheck,
 };
 use crate::append::in_flight::InFlightWrite;
 use crate::append::write::PlannedLogWrite;
@@ -80,7 +80,7 @@ impl Log {
         let mut pieces = LogWriteBuffers::default();
         pieces.is_for_tail = self.segments.active.file.tail().wants(self.queue.bytes());
         pieces.is_for_journal = journal.is_some();
-        // The builder reads the appends in place.
+        // The builder reads the appends while it changes the log.
         let mut queue = std::mem::take(&mut self.queue);
         let mut assembly = LogWriteBuilder {
             pieces: &mut pieces,
@@ -88,7 +88,8 @@ impl Log {
             in_flight: &mut in_flight,
             target,
         };
-        assembly.take_all(&mut queue);
+        assembly.take_all(queue.all());
+        queue.remove(in_flight.outcomes.len());
         self.queue = queue;
         let write = PlannedLogWrite::new(self, &mut in_flight, pieces, journal);
         self.in_flight = Some(in_flight);
@@ -121,9 +122,10 @@ impl PlannedEnd {
 }
 
 impl LogWriteBuilder<'_> {
-    fn take_all(&mut self, queue: &mut AppendQueue) {
+    /// Each append that it takes gets an outcome.
+    fn take_all(&mut self, queue: &[QueuedAppend]) {
         let (mut bytes, of_log) = (0, Priority::of(&self.log.topic_partition.topic));
-        while let Some(append) = queue.front() {
+        for append in queue {
             if bytes > 0 && bytes + append.bytes.len() > self.log.config.write_bytes_max {
                 break;
             }
@@ -148,7 +150,6 @@ impl LogWriteBuilder<'_> {
                 None => self.take(append, rolls, &mut bytes),
             };
             self.in_flight.outcomes.push((append.token, outcome));
-            queue.pop();
         }
     }
 

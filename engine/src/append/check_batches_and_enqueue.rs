@@ -18,7 +18,6 @@ use protocol::batch::{BatchError, BatchHeader, BatchView};
 use protocol::ids::{LeaderEpoch, TimestampMs};
 use protocol::log_entry::BatchOrLegacyMessage;
 use smallvec::SmallVec;
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// How an append's timestamps are checked when the write is assembled.
@@ -68,7 +67,7 @@ pub struct QueuedAppend {
 /// The queued appends in order of arrival, limited in bytes.
 #[derive(Debug, Default)]
 pub(crate) struct AppendQueue {
-    appends: VecDeque<QueuedAppend>,
+    appends: SmallVec<[QueuedAppend; 1]>,
     bytes: usize,
 }
 
@@ -185,25 +184,30 @@ impl AppendQueue {
             return Err(AppendError::QueueFull);
         }
         self.bytes = bytes;
-        self.appends.push_back(append);
+        self.appends.push(append);
         Ok(())
     }
 
     pub(crate) fn front(&self) -> Option<&QueuedAppend> {
-        self.appends.front()
+        self.appends.first()
     }
 
-    /// Drops the front.
-    pub(crate) fn pop(&mut self) {
-        self.bytes -= self.appends[0].bytes.len();
-        match self.appends.len() {
-            1 => self.appends.clear(), // The next one gets the first place, which is in the cache.
-            _ => drop(self.appends.pop_front()),
+    pub(crate) fn all(&self) -> &[QueuedAppend] {
+        &self.appends
+    }
+
+    /// Drops the first `count` appends.
+    pub(crate) fn remove(&mut self, count: usize) {
+        let removed = self.appends[..count].iter();
+        self.bytes -= removed.map(|it| it.bytes.len()).sum::<usize>();
+        match count == self.appends.len() {
+            true => self.appends.clear(),
+            false => drop(self.appends.drain(..count)),
         }
     }
 
     pub(crate) fn prefetch(&self) {
-        ring::prefetch::value(self.appends.as_slices().0.as_ptr());
+        ring::prefetch::value(self.appends.as_ptr());
     }
 
     pub(crate) fn bytes(&self) -> usize {

@@ -62,7 +62,7 @@ impl Log {
             Err(error) => {
                 let why = format!("cannot search for a batch that was sent again: {error}");
                 done.push((append.token, Err(AppendError::WriteFailed(why))));
-                self.queue.pop();
+                self.queue.remove(1);
             }
         }
     }

@@ -23,6 +23,7 @@ mod read_changes;
 pub mod response;
 mod session;
 mod session_cache;
+mod session_topic;
 mod wait;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -57,7 +58,7 @@ pub static API: ApiRow = ApiRow {
     },
     pass: Some(Pass::Fetch),
     order: RequestOrdering::ReadsLogs,
-    weight: Weight::Elements(|decoder, version| FetchRequest::decode(decoder, version).is_ok()),
+    weight: Weight::Elements(|decoder, version| _ = FetchRequest::decode(decoder, version)),
     forwarding: Forwarding::Never,
 };
 

@@ -106,7 +106,7 @@ pub enum Pass {
 #[derive(Clone, Copy)]
 pub enum Weight {
     /// The number of its elements: its arrays stay in the frame and are read from there.
-    Elements(fn(&mut WireDecoder<'_>, i16) -> bool),
+    Elements(fn(&mut WireDecoder<'_>, i16)),
     /// The size of its frame, since it is decoded completely.
     Bytes,
 }

@@ -52,7 +52,7 @@ pub static API: ApiRow = ApiRow {
     pass: Some(Pass::Produce),
     order: RequestOrdering::Appends,
     weight: Weight::Elements(|decoder, version| {
-        in_frame::ProduceRequest::decode(decoder, version).is_ok()
+        _ = in_frame::ProduceRequest::decode(decoder, version)
     }),
     forwarding: Forwarding::Never,
 };
@@ -134,12 +134,11 @@ impl Produces {
         let (key, mut number) = (self.add_waiting(&body), 0);
         for data in &body.topic_data {
             let topic = checker.topic(Topic::of(data, Cow::Borrowed(&data.name)));
-            let prefetch = |at: usize| {
-                (data.partition_data.get(at)).inspect(|it| checker.prefetch(&topic, it.index));
-            };
-            prefetch(0);
+            let mut keys = (data.partition_data.iter()).filter_map(|it| topic.key(it.index));
+            shard.prefetch_starts(keys.clone());
+            keys.next().inspect(|first| shard.prefetch(first));
             for (at, part) in data.partition_data.iter().enumerate() {
-                prefetch(at + 1);
+                keys.next().inspect(|next| shard.prefetch(next));
                 let place = Place::new(shard.id, key, number + 1 + at);
                 match checker.partition(&topic, part) {
                     Ok((own, part)) if own == shard.id => {

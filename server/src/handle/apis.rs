@@ -75,7 +75,7 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             Weight::Bytes
         };
         ($request:path) => {
-            Weight::Elements(|decoder, version| <$request>::decode(decoder, version).is_ok())
+            Weight::Elements(|decoder, version| _ = <$request>::decode(decoder, version))
         };
     }
     Some(match key {

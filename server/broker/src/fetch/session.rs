@@ -4,7 +4,7 @@
 //! Invariant: a partition that is not among `reads` has nothing new for the client.
 
 use std::collections::HashMap;
-use std::rc::{Rc, Weak};
+use std::rc::Weak;
 
 use node::TopicIdPartition;
 use protocol::error::ErrorCode;
@@ -16,10 +16,10 @@ use slab::Slab;
 
 use super::authorization::denial_of;
 use super::read_changes::{Change, ShardRead, Wanted};
+use super::session_topic::{Topic, TopicName};
 use super::{Fetches, Row};
 use crate::authorizer::RequestAuthorizer;
 use crate::partition::changes::Version;
-use crate::shard::routes::TopicRoute;
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::fetch_records::{LogReadResult, PartitionToFetch, ReadParams};
 
@@ -37,6 +37,8 @@ pub struct Session {
     pub entries: Slab<Entry>,
     /// By [`entry_name`].
     entry_keys: HashMap<u64, u32>,
+    /// Keys that were found lately, by a simple hash of their names. A hint may be wrong, but takes less time than `entry_keys`.
+    hints: Vec<u32>,
     /// The most entries that it has had. Their memory stays.
     pub size: usize,
     /// The entries of the present request.
@@ -49,18 +51,6 @@ pub struct Session {
     pub reads: Vec<(u32, LogReadResult)>,
     pub linger: FetchLinger,
     fetches: Weak<Fetches>,
-}
-
-/// As the requests have it: since version 13 only the id, and before only the name.
-pub type TopicName = (Box<str>, Uuid);
-
-pub struct Topic {
-    pub requested: TopicName,
-    /// Empty if its id has never been known.
-    pub name: Rc<str>,
-    pub route: Result<Rc<TopicRoute>, ErrorCode>,
-    is_denied: bool,
-    entries: usize,
 }
 
 pub struct Entry {
@@ -131,20 +121,7 @@ impl Session {
     }
 
     pub fn add_entry(&mut self, topic: u32, mut wanted: PartitionToFetch) {
-        let name = entry_name(topic, wanted.key.partition.0);
-        let key = *self.entry_keys.entry(name).or_insert_with(|| {
-            self.topics[topic as usize].entries += 1;
-            self.next_place += 1;
-            self.entries.insert(Entry {
-                topic,
-                wanted,
-                place: self.next_place,
-                slot: None,
-                sent: None,
-                read: None,
-                readable_end: None,
-            }) as u32
-        });
+        let key = self.find_or_add(topic, wanted);
         let entry = &mut self.entries[key as usize];
         // A follower drops a response that arrives after its new epoch has begun.
         if entry.wanted.current_leader_epoch != wanted.current_leader_epoch {
@@ -157,6 +134,32 @@ impl Session {
         entry.wanted = wanted;
         self.named.push(key);
         self.size = self.size.max(self.entries.len());
+    }
+
+    fn find_or_add(&mut self, topic: u32, wanted: PartitionToFetch) -> u32 {
+        let index = wanted.key.partition;
+        self.hints.resize((self.size + 1).next_power_of_two(), 0);
+        let hash = topic.wrapping_mul(0x9e37_79b9).wrapping_add(index.0 as u32);
+        let at = hash as usize & (self.hints.len() - 1);
+        let hint = &mut self.hints[at];
+        let is_it = |it: &Entry| it.topic == topic && it.wanted.key.partition == index;
+        if !self.entries.get(*hint as usize).is_some_and(is_it) {
+            let known = self.entry_keys.entry(entry_name(topic, index.0));
+            *hint = *known.or_insert_with(|| {
+                self.topics[topic as usize].entries += 1;
+                self.next_place += 1;
+                self.entries.insert(Entry {
+                    topic,
+                    wanted,
+                    place: self.next_place,
+                    slot: None,
+                    sent: None,
+                    read: None,
+                    readable_end: None,
+                }) as u32
+            });
+        }
+        *hint
     }
 
     pub fn add_topic(&mut self, shard: &Shard, name: TopicName) -> u32 {
@@ -401,52 +404,6 @@ impl Drop for Session {
 
 fn entry_name(topic: u32, index: i32) -> u64 {
     u64::from(topic) << 32 | u64::from(index as u32)
-}
-
-impl Topic {
-    pub fn find(shard: &Shard, requested: TopicName) -> Topic {
-        let mut topic = Topic {
-            name: Rc::from(&*requested.0),
-            requested,
-            route: Err(ErrorCode::UnknownTopicId),
-            is_denied: false,
-            entries: 0,
-        };
-        topic.find_again(shard);
-        topic
-    }
-
-    /// A client does not send an id again when its topic has been created.
-    fn find_again(&mut self, shard: &Shard) {
-        let found = match &self.requested {
-            (name, id) if id.is_zero() => shard.route_by_name(name),
-            (_, id) => shard.route_by_id(*id),
-        };
-        self.route = match found {
-            Some(route) => {
-                self.name = route.name.clone();
-                Ok(route)
-            }
-            None if self.name.is_empty() => Err(ErrorCode::UnknownTopicId),
-            None if shard.route_by_name(&self.name).is_some() => {
-                Err(ErrorCode::InconsistentTopicId)
-            }
-            None => Err(ErrorCode::UnknownTopicOrPartition),
-        };
-    }
-
-    /// A denial hides whether the partition exists.
-    pub fn partition(
-        &self,
-        shard: &Shard,
-        index: i32,
-    ) -> Result<(TopicIdPartition, ShardId), ErrorCode> {
-        match &self.route {
-            _ if self.is_denied => Err(ErrorCode::TopicAuthorizationFailed),
-            Ok(route) => route.partition(shard, index),
-            Err(error) => Err(*error),
-        }
-    }
 }
 
 impl Part {

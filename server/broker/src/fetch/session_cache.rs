@@ -20,7 +20,8 @@ use slab::Slab;
 
 use super::Fetches;
 use super::params::{INITIAL_EPOCH, SessionClaim};
-use super::session::{Session, Topic, TopicName};
+use super::session::Session;
+use super::session_topic::{Topic, TopicName};
 use crate::request::ApiRequest;
 use crate::shard::{STEPS_MAX, Shard};
 use crate::shard_requests::fetch_records::PartitionToFetch;

@@ -108,7 +108,9 @@ impl LogWriter {
 impl InFlight {
     fn start(&mut self, partitions: &mut Vec<Rc<Partition>>, bytes: &Cell<usize>) {
         let (earlier, now_ms) = (self.groups.len(), clock::turn_ms());
-        for partition in partitions.drain(..) {
+        let mut partitions = partitions.drain(..);
+        while let Some(partition) = partitions.next() {
+            partitions.as_slice().first().inspect(|it| it.prefetch());
             let Some(write) = partition.next_write(now_ms) else {
                 continue;
             };

@@ -58,6 +58,14 @@ pub struct Head<'a> {
     pub timeout_ms: i32,
 }
 
+impl CheckedTopic<'_> {
+    /// `None` if the topic is rejected. The partition need not exist.
+    pub fn key(&self, index: i32) -> Option<TopicIdPartition> {
+        let id = self.route.as_ref().ok()?.id;
+        Some(TopicIdPartition::new(id, PartitionIndex(index)))
+    }
+}
+
 impl<'a> Checker<'a> {
     pub fn new(
         shard: &'a Shard,
@@ -152,13 +160,6 @@ impl<'a> Checker<'a> {
     pub fn route_again<'t>(&self, mut topic: CheckedTopic<'t>) -> CheckedTopic<'t> {
         topic.route = topic.route.map(|it| self.shard.route_again(it));
         topic
-    }
-
-    /// See [`Shard::prefetch`].
-    pub fn prefetch(&self, topic: &CheckedTopic<'_>, index: i32) {
-        if let Ok(route) = &topic.route {
-            (self.shard).prefetch(&TopicIdPartition::new(route.id, PartitionIndex(index)));
-        }
     }
 
     pub fn partition(
