@@ -142,7 +142,6 @@ impl Log {
             Some(attachment) => prefetch::shared(&**attachment),
             None => active.file.shared().prefetch(),
         }
-        active.file.tail().prefetch();
         // Loads that begin together take no longer than one.
         self.prefetch_for_finish();
     }
@@ -161,7 +160,6 @@ impl Log {
     /// The same for [`Log::read_tail`].
     pub fn prefetch_for_read(&self) {
         self.segments.active.recent.prefetch();
-        self.segments.active.file.tail().prefetch();
     }
 
     #[inline]

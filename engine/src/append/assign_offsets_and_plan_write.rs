@@ -10,7 +10,6 @@ use crate::append::check_batches_and_enqueue::{
 };
 use crate::append::in_flight::InFlightWrite;
 use crate::append::write::PlannedLogWrite;
-use crate::append::write_buffers::LogWriteBuffers;
 use crate::append::{AppendError, AppendOrigin, LogAppendInfo};
 use crate::config::MessageTimestampType;
 use crate::disk::reserves::{Priority, space};
@@ -32,7 +31,6 @@ use std::rc::Rc;
 struct LogWriteBuilder<'a> {
     log: &'a mut Log,
     in_flight: &'a mut InFlightWrite,
-    pieces: &'a mut LogWriteBuffers,
     target: PlannedEnd,
 }
 
@@ -77,21 +75,17 @@ impl Log {
         }
         let mut in_flight = InFlightWrite::begin(self.log_end, now);
         let target = PlannedEnd::of(self);
-        let mut pieces = LogWriteBuffers::default();
-        pieces.is_for_tail = self.segments.active.file.tail().wants(self.queue.bytes());
-        pieces.is_for_journal = journal.is_some();
         // The builder reads the appends while it changes the log.
-        let mut queue = std::mem::take(&mut self.queue);
+        let queue = std::mem::take(&mut self.queue);
         let mut assembly = LogWriteBuilder {
-            pieces: &mut pieces,
             log: self,
             in_flight: &mut in_flight,
             target,
         };
         assembly.take_all(queue.all());
-        queue.remove(in_flight.outcomes.len());
         self.queue = queue;
-        let write = PlannedLogWrite::new(self, &mut in_flight, pieces, journal);
+        let write = PlannedLogWrite::new(self, &mut in_flight, journal);
+        self.queue.remove(in_flight.outcomes.len());
         self.in_flight = Some(in_flight);
         Some(write)
     }
@@ -304,12 +298,10 @@ impl LogWriteBuilder<'_> {
         let mut next = first;
         for batch in &append.batches {
             let header = &batch.header;
-            let base_offset = if stamps { next } else { header.base_offset };
-            let mut epoch = header.leader_epoch;
-            if stamps {
-                epoch = append.leader_epoch;
-                self.cut_stamped(append, batch, base_offset, append_time);
-            }
+            let (base_offset, epoch) = match stamps {
+                true => (next, append.leader_epoch),
+                false => (header.base_offset, header.leader_epoch),
+            };
             let stored = WrittenBatchMetadata {
                 base_offset,
                 last_offset: base_offset + i64::from(header.last_offset_delta),
@@ -325,10 +317,7 @@ impl LogWriteBuilder<'_> {
             self.in_flight.batches.push(stored);
             next = stored.last_offset.next();
         }
-        if !stamps {
-            self.in_flight.has_unchecked = true;
-            self.pieces.add(&[], &append.bytes, 0..append.bytes.len());
-        }
+        self.in_flight.has_unchecked |= !stamps;
         self.in_flight.next_offset = next;
         LogAppendInfo {
             first_offset: first,
@@ -336,30 +325,6 @@ impl LogWriteBuilder<'_> {
             log_append_time: append_time.unwrap_or(TimestampMs::NONE),
             log_start_offset: self.log.log_start,
             duplicate: false,
-        }
-    }
-
-    /// Writes a batch as a patched header prefix and the rest of the original bytes.
-    fn cut_stamped(
-        &mut self,
-        append: &QueuedAppend,
-        batch: &QueuedLogAppendBatch,
-        base_offset: Offset,
-        append_time: Option<TimestampMs>,
-    ) {
-        let view = append.view(batch);
-        let epoch = append.leader_epoch;
-        let start = batch.start as usize;
-        let place = start..start + batch.header.size();
-        match append_time {
-            None => {
-                let head = view.patched_prefix(base_offset, epoch);
-                self.pieces.add(&head, &append.bytes, place);
-            }
-            Some(time) => {
-                let head = view.patched_header_with_append_time(base_offset, epoch, time);
-                self.pieces.add(&head, &append.bytes, place);
-            }
         }
     }
 

@@ -1,5 +1,5 @@
 //! The memory into which a thread copies small batches, one after another for all its logs. A batch is copied once:
-//! its write and its readers (`read/tail`) take slices of that copy.
+//! its write, a journal's record and its readers (`read/tail`) take slices of that copy.
 //!
 //! The copies that readers may want are kept for a while, and logs know them only by their numbers. So a quiet log holds
 //! no memory, and the limit does not depend on the number of logs.
@@ -10,6 +10,7 @@ use bytes::{Bytes, BytesMut};
 use ring::buffer::{MemoryCharge, pool};
 use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// No copy is larger.
@@ -23,18 +24,31 @@ const PREFETCHED_BYTES_MAX: usize = 4096;
 
 thread_local! {
     static COPIES: RefCell<Copies> = RefCell::new(Copies::new());
+    static FOR_SEGMENTS: RefCell<Copier> = RefCell::default();
 }
 
-/// Identifies a kept copy. Other threads do not find it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct CopyId(u64);
+/// Makes one copy at a time. Each journal has its own, whose copy has the entries of many logs.
+#[derive(Default)]
+pub(crate) struct Copier {
+    chunk: Option<Chunk>,
+    /// The number of the open copy, if it is to be kept.
+    kept_as: Option<NonZeroU64>,
+}
+
+/// A byte of a kept copy. Other threads do not find it. Packed, because each recent batch of a log has one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(C, packed(4))]
+pub(crate) struct Kept {
+    number: NonZeroU64,
+    at: u32,
+}
 
 struct Copies {
-    current: Option<Chunk>,
-    /// The full chunks with kept copies, oldest first, each with the number after its last copy.
-    full: VecDeque<(Chunk, u64)>,
+    /// The full chunks with kept copies, oldest first.
+    full: VecDeque<Chunk>,
     /// These are reused when writes and responses have dropped their slices.
     released: VecDeque<Chunk>,
+    /// A copy that is still open is empty here.
     kept: VecDeque<Bytes>,
     /// The number of the first of `kept`.
     first: u64,
@@ -43,53 +57,103 @@ struct Copies {
 }
 
 struct Chunk {
-    /// Has the bytes that were added since the last [`take`].
+    /// Has the bytes of the open copy.
     rest: BytesMut,
+    /// The number after its last kept copy.
+    kept_end: u64,
     _counted: MemoryCharge,
 }
 
-/// Adds parts to the copy that [`take`] returns. If they do not fit behind it, it is taken first, and returned.
-pub(crate) fn add(parts: [&[u8]; 2]) -> Option<Bytes> {
-    COPIES.with_borrow_mut(|copies| {
-        let bytes = parts[0].len() + parts[1].len();
+impl Copier {
+    /// Lends the thread's copier for writes to segments. The caller must take what it adds.
+    pub(crate) fn for_segments<T>(call: impl FnOnce(&mut Copier) -> T) -> T {
+        FOR_SEGMENTS.with_borrow_mut(call)
+    }
+
+    /// Makes room for up to [`CHUNK_BYTES`]. If they do not fit behind the open copy, that is taken and returned.
+    #[inline]
+    pub(crate) fn reserve(&mut self, bytes: usize) -> Option<Bytes> {
         let has_room = |it: &Chunk| it.rest.capacity() - it.rest.len() >= bytes;
-        let mut before = None;
-        if let Some(mut full) = copies.current.take_if(|it| !has_room(it)) {
-            before = full.take();
-            copies.close(full);
+        match self.chunk.as_ref().is_some_and(has_room) {
+            true => None,
+            false => self.next_chunk(bytes),
         }
-        let released = &mut copies.released;
-        let chunk = copies.current.get_or_insert_with(|| Chunk::reuse(released));
-        parts.iter().for_each(|it| chunk.rest.extend_from_slice(it));
-        // The next copy is probably as large, and kept chunks have long left the CPU's cache.
-        let next = chunk.rest.spare_capacity_mut();
-        ring::prefetch::bytes(
-            next.as_ptr().cast(),
-            next.len().min(bytes).min(PREFETCHED_BYTES_MAX),
-        );
+    }
+
+    /// Adds to the open copy, which must have room.
+    pub(crate) fn add(&mut self, parts: [&[u8]; 2]) {
+        let rest = &mut self.chunk.as_mut().expect("room was reserved").rest;
+        parts.iter().for_each(|it| rest.extend_from_slice(it));
+        // The next parts are probably as large, and kept chunks have long left the CPU's cache.
+        let next = rest.spare_capacity_mut();
+        let bytes = next.len().min(parts[1].len()).min(PREFETCHED_BYTES_MAX);
+        ring::prefetch::bytes(next.as_ptr().cast(), bytes);
+    }
+
+    /// Keeps the open copy for readers once it is taken. Returns the place of the next byte that is added.
+    pub(crate) fn keep(&mut self) -> Kept {
+        let chunk = self.chunk.as_mut().expect("room was reserved");
+        let number = *self.kept_as.get_or_insert_with(|| {
+            chunk.kept_end = COPIES.with_borrow_mut(|copies| {
+                copies.kept.push_back(Bytes::new());
+                copies.end()
+            });
+            NonZeroU64::new(chunk.kept_end - 1).expect("numbers begin above zero")
+        });
+        let at = chunk.rest.len() as u32;
+        Kept { number, at }
+    }
+
+    /// Ends the open copy. `None` if it is empty.
+    pub(crate) fn take(&mut self) -> Option<Bytes> {
+        let chunk = self.chunk.as_mut().filter(|it| !it.rest.is_empty())?;
+        let copy = chunk.rest.split().freeze();
+        if let Some(number) = self.kept_as.take() {
+            COPIES.with_borrow_mut(|copies| copies.find(number).map(|it| *it = copy.clone()));
+        }
+        Some(copy)
+    }
+
+    /// The size of the open copy.
+    pub(crate) fn open_bytes(&self) -> usize {
+        self.chunk.as_ref().map_or(0, |it| it.rest.len())
+    }
+
+    fn next_chunk(&mut self, bytes: usize) -> Option<Bytes> {
+        assert!(bytes <= CHUNK_BYTES, "a copy of {bytes} bytes");
+        let before = self.take();
+        COPIES.with_borrow_mut(|copies| {
+            if let Some(full) = self.chunk.take() {
+                copies.close(full);
+            }
+            self.chunk = Some(Chunk::reuse(&mut copies.released));
+        });
         before
-    })
+    }
 }
 
-/// The bytes that were added since the last call, if there are any.
-pub(crate) fn take() -> Option<Bytes> {
-    COPIES.with_borrow_mut(|copies| copies.current.as_mut()?.take())
+impl Drop for Copier {
+    fn drop(&mut self) {
+        if let Some(mut chunk) = self.chunk.take() {
+            chunk.rest.clear();
+            // A thread that ends has nothing left to count.
+            let _ = COPIES.try_with(|copies| copies.borrow_mut().close(chunk));
+        }
+    }
 }
 
-/// Keeps a copy for readers.
-pub(crate) fn keep(copy: Bytes) -> CopyId {
-    COPIES.with_borrow_mut(|copies| {
-        copies.kept.push_back(copy);
-        CopyId(copies.end() - 1)
-    })
-}
+impl Kept {
+    /// The place that many bytes later.
+    pub(crate) fn after(self, bytes: u32) -> Kept {
+        let at = self.at + bytes;
+        Kept { at, ..self }
+    }
 
-/// A part of a kept copy, unless newer ones have taken its place.
-pub(crate) fn slice(id: CopyId, range: std::ops::Range<usize>) -> Option<Bytes> {
-    COPIES.with_borrow(|copies| {
-        let index = usize::try_from(id.0.checked_sub(copies.first)?).ok()?;
-        Some(copies.kept.get(index)?.slice(range))
-    })
+    /// That many bytes from here, unless newer copies have taken their place.
+    pub(crate) fn slice(self, bytes: u32) -> Option<Bytes> {
+        let range = self.at as usize..(self.at + bytes) as usize;
+        COPIES.with_borrow_mut(|copies| Some(copies.find(self.number)?.slice(range)))
+    }
 }
 
 /// Frees the calling thread's memory for copies that a burst of writes has needed. To be called when writes have ended.
@@ -103,23 +167,23 @@ pub fn free_written_copies() {
 /// Drops the copies that the calling thread had kept before the last call, and frees all unused memory. To be called
 /// periodically.
 pub fn expire_copies() {
-    COPIES.with_borrow_mut(|copies| {
+    let is_unused = COPIES.with_borrow_mut(|copies| {
         let end = copies.end();
         let expired = std::mem::replace(&mut copies.end_at_expiry, end);
         copies.drop_before(expired);
-        if copies.kept.is_empty() {
-            copies.released.extend(copies.current.take());
-        }
-        copies.released.retain_mut(|it| !it.reclaim());
+        copies.kept.is_empty()
     });
+    if is_unused {
+        FOR_SEGMENTS.take();
+    }
+    COPIES.with_borrow_mut(|copies| copies.released.retain_mut(|it| !it.reclaim()));
 }
 
 impl Copies {
     fn new() -> Copies {
         static THREADS: AtomicU64 = AtomicU64::new(0);
-        let first = THREADS.fetch_add(1, Ordering::Relaxed) << 48;
+        let first = (THREADS.fetch_add(1, Ordering::Relaxed) << 48) + 1;
         Copies {
-            current: None,
             full: VecDeque::new(),
             released: VecDeque::new(),
             kept: VecDeque::new(),
@@ -132,22 +196,26 @@ impl Copies {
         self.first + self.kept.len() as u64
     }
 
+    fn find(&mut self, number: NonZeroU64) -> Option<&mut Bytes> {
+        let index = usize::try_from(number.get().checked_sub(self.first)?).ok()?;
+        self.kept.get_mut(index)
+    }
+
     fn close(&mut self, chunk: Chunk) {
-        let end = self.end();
-        if end == self.full.back().map_or(self.first, |(_, end)| *end) {
+        if chunk.kept_end <= self.first {
             return self.released.push_back(chunk);
         }
-        self.full.push_back((chunk, end));
+        self.full.push_back(chunk);
         let chunks_max = KEPT_BYTES_MAX.min(pool().limit_bytes() / 16) / CHUNK_BYTES;
         if self.full.len() > chunks_max {
-            self.drop_before(self.full[0].1);
+            self.drop_before(self.full[0].kept_end);
         }
     }
 
     fn drop_before(&mut self, end: u64) {
         self.kept.drain(..end.saturating_sub(self.first) as usize);
         self.first = self.first.max(end);
-        while let Some((chunk, _)) = self.full.pop_front_if(|it| it.1 <= end) {
+        while let Some(chunk) = self.full.pop_front_if(|it| it.kept_end <= self.first) {
             self.released.push_back(chunk);
         }
     }
@@ -164,12 +232,9 @@ impl Chunk {
         }
         Chunk {
             rest: BytesMut::with_capacity(CHUNK_BYTES),
+            kept_end: 0,
             _counted: MemoryCharge::new(CHUNK_BYTES),
         }
-    }
-
-    fn take(&mut self) -> Option<Bytes> {
-        (!self.rest.is_empty()).then(|| self.rest.split().freeze())
     }
 
     /// Makes it empty, unless one of its slices exists.
@@ -182,29 +247,65 @@ impl Chunk {
 mod tests {
     use super::*;
 
+    fn add(copier: &mut Copier, bytes: usize) {
+        assert!(copier.reserve(bytes).is_none());
+        copier.add([&[1], &vec![2; bytes - 1]]);
+    }
+
     fn copy(bytes: usize) -> Bytes {
-        assert!(add([&[1], &vec![2; bytes - 1]]).is_none());
-        take().unwrap()
+        Copier::for_segments(|copier| {
+            add(copier, bytes);
+            copier.take().unwrap()
+        })
+    }
+
+    fn kept(bytes: usize) -> Kept {
+        let kept = Copier::for_segments(|copier| {
+            copier.reserve(bytes);
+            copier.keep()
+        });
+        copy(bytes);
+        kept
     }
 
     #[test]
     fn memory_is_limited_and_counted_until_its_last_slice_is_dropped() {
-        let first = keep(copy(1000));
-        let response = slice(first, 0..10).unwrap();
+        let first = kept(1000);
+        let response = first.slice(10).unwrap();
         let mut last = first;
         for _ in 0..3 * KEPT_BYTES_MAX / 1000 {
-            last = keep(copy(1000));
+            last = kept(1000);
         }
-        assert!(slice(first, 0..1).is_none());
+        assert!(first.slice(1).is_none());
         assert!(pool().in_use_bytes() <= KEPT_BYTES_MAX + SPARE_CHUNKS * CHUNK_BYTES);
         expire_copies();
-        assert_eq!(slice(last, 0..2).unwrap(), [1, 2][..]);
+        assert_eq!(last.slice(2).unwrap(), [1, 2][..]);
         expire_copies();
-        assert!(slice(last, 0..2).is_none());
+        assert!(last.slice(2).is_none());
         assert_eq!((pool().in_use_bytes(), response[0]), (CHUNK_BYTES, 1));
         drop(response);
         expire_copies();
         assert_eq!(pool().in_use_bytes(), 0);
+    }
+
+    /// As that of a journal whose disk stalls.
+    #[test]
+    fn an_open_copy_outlasts_its_expiry() {
+        let mut copier = Copier::default();
+        copier.reserve(10);
+        let expired = copier.keep();
+        add(&mut copier, 2);
+        expire_copies();
+        expire_copies();
+        let other = kept(3);
+        add(&mut copier, 1);
+        let copy = copier.take().unwrap();
+        assert_eq!((&copy[..], expired.slice(2)), (&[1, 2, 1][..], None));
+        assert_eq!(other.slice(3).unwrap(), [1, 2, 2][..]);
+        drop(copier);
+        expire_copies();
+        expire_copies();
+        assert_eq!(pool().in_use_bytes(), CHUNK_BYTES);
     }
 
     #[test]

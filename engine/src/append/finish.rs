@@ -87,8 +87,10 @@ impl Log {
     }
 
     fn accept(&mut self, in_flight: &mut InFlightWrite, epochs_stored: bool) {
+        let mut kept = in_flight.kept;
         for batch in &in_flight.batches {
-            self.segments.active.add_batch(batch);
+            self.segments.active.add_batch(batch, kept);
+            kept = kept.map(|it| it.after(batch.bytes));
         }
         if let Some(first) = in_flight
             .batches

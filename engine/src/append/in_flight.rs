@@ -1,6 +1,9 @@
 //! What a log keeps of its write from `assign_offsets_and_plan_write` until `finish`.
 
+use crate::append::check_batches_and_enqueue::AppendQueue;
+use crate::append::copies::Kept;
 use crate::append::finish::CompletedAppend;
+use crate::append::write_buffers::NewBatches;
 use crate::disk::reserves::Priority;
 use crate::index::transactions::{self, PendingTxnIndexEntries};
 use crate::journal::Durability;
@@ -43,6 +46,8 @@ pub(crate) struct InFlightWrite {
     pub(crate) has_unchecked: bool,
     /// That of the journal which takes the batches.
     pub(crate) journal: Option<Durability>,
+    /// The copy of the batches, if readers get it.
+    pub(crate) kept: Option<Kept>,
     /// The lowest of its appends.
     pub(crate) priority: Priority,
 }
@@ -52,7 +57,7 @@ impl InFlightWrite {
         let mut this = SPARE.with_borrow_mut(prefetch::pop).unwrap_or_default();
         (this.first_offset, this.next_offset, this.now) = (log_end, log_end, now);
         (this.epochs, this.rolls_to, this.journal) = (None, None, None);
-        (this.aborted_bytes, this.has_unchecked) = (0, false);
+        (this.aborted_bytes, this.has_unchecked, this.kept) = (0, false, None);
         this.priority = Priority::default();
         this
     }
@@ -71,6 +76,15 @@ impl InFlightWrite {
 
     pub(super) fn bytes(&self) -> u32 {
         self.batches.iter().map(|b| b.bytes).sum()
+    }
+
+    /// `queue` must still have its appends.
+    pub(super) fn new_batches<'a>(&'a self, queue: &'a AppendQueue) -> NewBatches<'a> {
+        NewBatches {
+            appends: queue.all(),
+            outcomes: &self.outcomes,
+            bytes: self.bytes() as usize,
+        }
     }
 
     /// The transactions that the write aborts, for their index.

@@ -90,7 +90,7 @@ impl Log {
         let mut in_flight = InFlightWrite::begin(self.log_end, now);
         in_flight.rolls_to = Some(to);
         in_flight.next_offset = to;
-        let write = PlannedLogWrite::new(self, &mut in_flight, Default::default(), None);
+        let write = PlannedLogWrite::new(self, &mut in_flight, None);
         self.in_flight = Some(in_flight);
         Some(write)
     }

@@ -3,10 +3,9 @@
 //! A segment is attached by a write that still goes to its file, and detached before it is closed or cut.
 
 use crate::append::in_flight::InFlightWrite;
-use crate::append::write_buffers::Pieces;
 use crate::journal::Durability;
-use crate::journal::attachment::{Attached, Attachment, Batches};
-use crate::journal::writer::{EntryWrite, Journal};
+use crate::journal::attachment::{Attached, Attachment};
+use crate::journal::writer::{EntryWrite, Journal, NewEntry};
 use crate::log::Log;
 use protocol::ids::{Offset, TimestampMs};
 use ring::DiskCallKind;
@@ -115,17 +114,22 @@ impl Log {
     }
 
     /// Adds the batches of a write to the journal that [`Log::route`] has returned.
-    pub(super) fn add_entry(&self, journal: Rc<Journal>, mut pieces: Pieces) -> EntryWrite {
-        let attachment = self.journaling.attachment().expect("it is attached");
-        let batches = Batches {
-            position: self.segments.active.file.end(),
+    pub(super) fn add_entry(
+        &mut self,
+        journal: Rc<Journal>,
+        write: &mut InFlightWrite,
+    ) -> EntryWrite {
+        let (active, batches) = (&mut self.segments.active, write.new_batches(&self.queue));
+        let entry = NewEntry {
+            attachment: self.journaling.attachment().expect("it is attached"),
+            position: active.file.end(),
             offset: self.log_end,
-            bytes: match pieces.len() {
-                1 => pieces.remove(0),
-                _ => pieces.concat().into(),
-            },
+            is_kept: active.tail.admit(batches.bytes),
+            batches,
         };
-        journal.add(attachment.clone(), batches)
+        active.file.extend(batches.bytes);
+        (write.kept, write.journal) = (journal.add(entry), Some(journal.durability));
+        journal.last_write()
     }
 
     /// A write to the segment has ended, and perhaps tried to attach it.

@@ -9,7 +9,6 @@ use crate::append::roll::PlannedSegmentRoll;
 use crate::append::route::Route;
 use crate::append::steps::{Caller, Steps};
 use crate::append::write_back;
-use crate::append::write_buffers::LogWriteBuffers;
 use crate::disk::reserves::{Priority, space};
 use crate::disk::{self, RingWrite};
 use crate::journal::Durability;
@@ -82,7 +81,6 @@ impl PlannedLogWrite {
     pub(crate) fn new(
         log: &mut Log,
         in_flight: &mut InFlightWrite,
-        buffers: LogWriteBuffers,
         journal: Option<Rc<Journal>>,
     ) -> Self {
         let roll = in_flight
@@ -112,17 +110,24 @@ impl PlannedLogWrite {
         let journal = match log.route(in_flight, journal.filter(|_| only_adds)) {
             Route::Segment(step) => step,
             Route::Journal(journal) => {
-                let pieces = log.segments.active.file.extend(buffers);
-                let entry = log.add_entry(journal, pieces);
-                in_flight.journal = Some(entry.durability());
+                let entry = log.add_entry(journal, in_flight);
                 return Self::of_entry(log, entry, entries);
             }
         };
         let (end_max, may_roll_early) = (log.config.segment_bytes_max, log.may_roll_early(now));
+        let batches = in_flight.new_batches(&log.queue);
+        let pieces = match log.segments.active.tail.admit(batches.bytes) {
+            true => {
+                let (pieces, kept) = batches.kept();
+                in_flight.kept = Some(kept);
+                pieces
+            }
+            false => batches.pieces(),
+        };
         let file = &mut log.segments.active.file;
         let write = match roll {
-            Some(_) => FileWrite::new(file.shared().clone(), Position::ZERO, buffers.finish()),
-            None => file.begin_write(buffers, end_max.into(), may_roll_early),
+            Some(_) => FileWrite::new(file.shared().clone(), Position::ZERO, pieces),
+            None => file.begin_write(pieces, end_max.into(), may_roll_early),
         };
         if only_adds && entries.is_none() && journal.is_none() && write.space.is_none() {
             return Self(Planned::Plain(write));

@@ -1,12 +1,15 @@
-//! The buffers of one write: batches as received, except for the header bytes that the log sets.
+//! The bytes of one write: batches as received, except for the header bytes that the log sets.
 //!
-//! Small batches are copied side by side (`copies`). Large ones are not copied except for those bytes. Must not know
-//! the log.
+//! Small batches are copied side by side (`copies`). Large ones are not copied except for those bytes, unless readers
+//! or a journal are to keep them. Must not know the log.
 
-use crate::append::copies;
+use crate::append::check_batches_and_enqueue::QueuedAppend;
+use crate::append::copies::{Copier, Kept};
+use crate::append::finish::CompletedAppend;
+use crate::append::{AppendOrigin, LogAppendInfo};
 use bytes::Bytes;
+use protocol::ids::TimestampMs;
 use smallvec::SmallVec;
-use std::ops::Range;
 
 /// Batches below this size are copied: that costs less than two separate buffers, each of which
 /// holds a reference to the frame and is one more element of the vectored write.
@@ -15,60 +18,81 @@ pub(crate) const COPY_BELOW_BYTES: usize = 4096;
 /// The bytes of one write, in order. A large batch has two pieces.
 pub(crate) type Pieces = SmallVec<[Bytes; 2]>;
 
-/// Collects the buffers of one write. A thread has one of these at a time.
-#[derive(Debug, Default)]
-pub(crate) struct LogWriteBuffers {
-    /// Readers get these pieces too, so large batches are copied as well.
-    pub(crate) is_for_tail: bool,
-    /// The same for pending bytes, which would otherwise keep whole frames in memory.
-    pub(crate) is_for_journal: bool,
-    pieces: Pieces,
+/// The batches that a write stores.
+#[derive(Clone, Copy)]
+pub(crate) struct NewBatches<'a> {
+    pub(crate) appends: &'a [QueuedAppend],
+    /// Those of the first appends.
+    pub(crate) outcomes: &'a [CompletedAppend],
+    pub(crate) bytes: usize,
 }
 
-impl LogWriteBuffers {
-    /// Adds the batches at `place` in a frame, with their first `head.len()` bytes replaced by `head`.
-    pub(crate) fn add(&mut self, head: &[u8], frame: &Bytes, place: Range<usize>) {
-        let body = place.start + head.len()..place.end;
-        if self.is_for_tail || self.is_for_journal || place.len() < COPY_BELOW_BYTES {
-            return self.push(copies::add([head, &frame[body]]));
-        }
-        self.push(copies::add([head, &[]]));
-        self.push(copies::take());
-        self.pieces.push(frame.slice(body));
+impl NewBatches<'_> {
+    /// Adds them to the open copy, which must have room.
+    pub(crate) fn copy_to(self, copier: &mut Copier) {
+        self.for_each(|head, body, _| copier.add([head, body]));
     }
 
-    /// Returns the buffers in order.
-    pub(crate) fn finish(mut self) -> Pieces {
-        self.push(copies::take());
-        self.pieces
+    /// One piece, which readers get too.
+    pub(crate) fn kept(self) -> (Pieces, Kept) {
+        Copier::for_segments(|copier| {
+            copier.reserve(self.bytes);
+            let kept = copier.keep();
+            self.copy_to(copier);
+            (copier.take().into_iter().collect(), kept)
+        })
     }
 
-    fn push(&mut self, copy: Option<Bytes>) {
-        if let Some(copy) = copy {
-            self.pieces.push(copy);
+    pub(crate) fn pieces(self) -> Pieces {
+        let mut pieces = Pieces::new();
+        Copier::for_segments(|copier| {
+            self.for_each(|head, body, frame| {
+                let is_small = head.len() + body.len() < COPY_BELOW_BYTES;
+                let copied = if is_small { body } else { &[] };
+                pieces.extend(copier.reserve(head.len() + copied.len()));
+                copier.add([head, copied]);
+                if !is_small {
+                    pieces.extend(copier.take());
+                    pieces.push(frame.slice_ref(body));
+                }
+            });
+            pieces.extend(copier.take());
+        });
+        pieces
+    }
+
+    /// Passes the bytes that the log sets, the original bytes after them, and the buffer of those.
+    #[inline]
+    fn for_each(self, mut add: impl FnMut(&[u8], &[u8], &Bytes)) {
+        for (append, (_, outcome)) in self.appends.iter().zip(self.outcomes) {
+            match outcome {
+                Err(_)
+                | Ok(LogAppendInfo {
+                    duplicate: true, ..
+                }) => {}
+                Ok(_) if append.origin == AppendOrigin::Leader => {
+                    add(&[], &append.bytes, &append.bytes)
+                }
+                Ok(info) => for_each_patched(append, info, &mut add),
+            }
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn small_batches_are_copied_together_and_large_ones_are_not() {
-        let frame: Bytes = (0..20_000u32).map(|n| n as u8).collect();
-        let mut buffers = LogWriteBuffers::default();
-        let mut expected = Vec::new();
-        for place in [0..100, 100..300, 300..10_000, 10_000..10_050] {
-            buffers.add(&[7; 17], &frame, place.clone());
-            expected.extend([&[7; 17], &frame[place.start + 17..place.end]].concat());
-        }
-        let pieces = buffers.finish();
-        assert_eq!(pieces.concat(), expected);
-        assert_eq!(
-            Vec::from_iter(pieces.iter().map(Bytes::len)),
-            [317, 9683, 50]
-        );
-        assert_eq!(pieces[1].as_ptr(), frame[317..].as_ptr());
+#[inline]
+fn for_each_patched(
+    append: &QueuedAppend,
+    info: &LogAppendInfo,
+    add: &mut impl FnMut(&[u8], &[u8], &Bytes),
+) {
+    let (mut offset, epoch) = (info.first_offset, append.leader_epoch);
+    for batch in &append.batches {
+        let view = append.view(batch);
+        let head: &[u8] = match info.log_append_time {
+            TimestampMs::NONE => &view.patched_prefix(offset, epoch),
+            time => &view.patched_header_with_append_time(offset, epoch, time),
+        };
+        add(head, &view.bytes[head.len()..], &append.bytes);
+        offset = offset + i64::from(batch.header.last_offset_delta) + 1;
     }
 }

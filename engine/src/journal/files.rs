@@ -183,9 +183,7 @@ impl DirectoryJournals {
             position: 0,
             checkpoint: 0,
         };
-        let mut first = [0; HEADER_BYTES];
-        header.seal(id, &mut first);
-        disk::write_at(&file, &first, 0)?;
+        disk::write_at(&file, &header.encode(id, &[]), 0)?;
         disk::sync_all(&file)?;
         let file = match durability {
             Durability::Written => File::from_std(file),

@@ -1,8 +1,8 @@
 //! Journal 1: the names of journals and markers, and the bytes of records. docs/on_disk_format.md has the layout. Pure.
 
 use super::Durability;
-use bytes::{Buf, BufMut, BytesMut};
-use protocol::checksum::crc32c;
+use bytes::{Buf, BufMut, Bytes};
+use protocol::checksum::{crc32c, crc32c_append};
 use protocol::ids::{Offset, Position};
 use std::fmt;
 
@@ -115,10 +115,11 @@ impl fmt::Display for Marker {
 }
 
 impl Header {
-    /// Fills the first [`HEADER_BYTES`] of a record, which are followed by its entries.
-    pub(crate) fn seal(&self, id: JournalId, record: &mut [u8]) {
-        let bytes = record.len() as u32;
-        let (mut first, covered) = record.split_at_mut(COVERED_FROM);
+    /// The first bytes of a record that continues with `entries`.
+    pub(crate) fn encode(&self, id: JournalId, entries: &[Bytes]) -> [u8; HEADER_BYTES] {
+        let bytes = (HEADER_BYTES + entries.iter().map(Bytes::len).sum::<usize>()) as u32;
+        let mut header = [0; HEADER_BYTES];
+        let (mut first, covered) = header.split_at_mut(COVERED_FROM);
         let mut fields = &mut *covered;
         fields.put_u32(bytes);
         fields.put_u16(VERSION);
@@ -127,7 +128,8 @@ impl Header {
         fields.put_u64(self.position);
         fields.put_u64(self.checkpoint);
         first.put_u64(id.0);
-        first.put_u32(crc32c(covered));
+        first.put_u32((entries.iter()).fold(crc32c(covered), |crc, it| crc32c_append(crc, it)));
+        header
     }
 
     /// The position of the record after this one, which has `bytes`. A synced record shares no page with the next,
@@ -142,10 +144,9 @@ impl Header {
 }
 
 impl<'a> Entry<'a> {
-    pub(crate) fn encode(&self, record: &mut BytesMut) {
-        let header = [self.number, self.position.0, self.batches.len() as u32];
-        record.extend_from_slice(header.map(u32::to_be_bytes).as_flattened());
-        record.extend_from_slice(self.batches);
+    /// The bytes before the batches of an entry, which take `bytes`.
+    pub(crate) fn header(number: u32, position: Position, bytes: usize) -> [[u8; 4]; 3] {
+        [number, position.0, bytes as u32].map(u32::to_be_bytes)
     }
 
     fn split_off(rest: &mut &'a [u8]) -> Option<Self> {

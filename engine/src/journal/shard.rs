@@ -2,9 +2,8 @@
 //!
 //! A journal writes each batch a second time. That pays only while many small writes go to different logs.
 
-use super::writer::Journal;
+use super::writer::{BATCHES_BYTES_MAX, Journal};
 use super::{Durability, Limits};
-use crate::append::copies::CHUNK_BYTES;
 use crate::directory::health::LogDirectoryHealth;
 use crate::disk;
 use crate::log::Log;
@@ -87,7 +86,7 @@ impl Journals {
         };
         // The mean decides, because a write to the segment has to write the pending bytes first.
         let bytes = log.queue.bytes();
-        if log.journaling.mean_with(bytes) > mean_bytes_max || bytes > CHUNK_BYTES {
+        if log.journaling.mean_with(bytes) > mean_bytes_max || bytes > BATCHES_BYTES_MAX {
             return None;
         }
         let slot = self.slot(log, durability);

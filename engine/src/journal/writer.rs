@@ -9,22 +9,29 @@ use super::format::{
     ENTRY_HEADER_BYTES, Entry, HEADER_BYTES, Header, JournalId, Marker, PAGE_BYTES,
 };
 use super::{Durability, Limits};
+use crate::append::copies::{CHUNK_BYTES, Copier, Kept};
 use crate::append::write::LogWriteFailure;
+use crate::append::write_buffers::{NewBatches, Pieces};
+use crate::append::zeroes::ZEROES;
 use crate::directory::health::LogDirectoryHealth;
 use crate::disk::{self, RingWrite};
 use crate::log::Log;
-use bytes::{Buf, BufMut, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use protocol::ids::{Offset, Position};
 use ring::MountedFileSystem;
 use ring::event::LocalNotify;
 use ring::file::File;
 use smallvec::smallvec;
 use std::cell::{Cell, RefCell};
+use std::ops::Range;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
+/// An entry is in one copy.
+pub(crate) const BATCHES_BYTES_MAX: usize = CHUNK_BYTES - ENTRY_HEADER_BYTES;
 /// The passes are woken whenever the journal has grown by this much.
 const PROGRESS_BYTES: u64 = 1 << 20;
 
@@ -56,8 +63,12 @@ pub(crate) struct Journal {
 struct Records {
     /// Takes the entries.
     open: Record,
-    /// It is being written, or its memory is unused.
+    /// Has the last entries of `open`.
+    copier: Copier,
+    /// It is being written, or empty.
     other: Record,
+    /// The memory of a synced record, which a direct write needs in one piece.
+    aligned: BytesMut,
     /// With the time at which it began.
     write: Option<(RingWrite, Instant)>,
     /// The position of `open`.
@@ -68,8 +79,31 @@ struct Records {
 
 #[derive(Default)]
 struct Record {
-    bytes: BytesMut,
-    entries: Vec<(Arc<Attachment>, Batches)>,
+    /// The bytes of its entries. Pending batches and readers get slices of them.
+    copies: Vec<Bytes>,
+    entries_bytes: usize,
+    entries: Vec<Added>,
+}
+
+/// What becomes pending when its record is written.
+struct Added {
+    attachment: Arc<Attachment>,
+    position: Position,
+    offset: Offset,
+    /// The index in [`Record::copies`], and the batches' place there.
+    copy: usize,
+    bytes: Range<usize>,
+}
+
+/// The batches of one write of a log.
+pub(crate) struct NewEntry<'a> {
+    pub(crate) attachment: &'a Arc<Attachment>,
+    /// The ends of the segment and the log before them.
+    pub(crate) position: Position,
+    pub(crate) offset: Offset,
+    pub(crate) batches: NewBatches<'a>,
+    /// Whether readers get their copy.
+    pub(crate) is_kept: bool,
 }
 
 /// Ends when the journal has an entry. [`Journal::submit`] and [`Journal::complete`] must be called meanwhile.
@@ -115,7 +149,7 @@ impl Journal {
     /// Whether it takes an entry with `bytes` of batches now.
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
         let (records, limits) = (self.records.borrow(), self.limits);
-        let record = records.open.bytes.len().max(HEADER_BYTES) + ENTRY_HEADER_BYTES + bytes;
+        let record = HEADER_BYTES + records.open.entries_bytes + ENTRY_HEADER_BYTES + bytes;
         !self.is_closed.get()
             && record as u64 + PAGE_BYTES <= limits.record_bytes_max
             && records.next + 2 * limits.record_bytes_max
@@ -140,29 +174,29 @@ impl Journal {
         Attached(attachment)
     }
 
-    /// Adds an entry, for which it must have room.
-    pub(crate) fn add(self: Rc<Self>, attachment: Arc<Attachment>, batches: Batches) -> EntryWrite {
-        let mut records = self.records.borrow_mut();
-        let (position, record) = (records.next, &mut records.open);
-        if record.entries.is_empty() {
-            record.begin(self.limits);
-        }
-        let entry = Entry {
-            number: attachment.marker.number,
-            position: batches.position,
-            batches: &batches.bytes,
-        };
-        entry.encode(&mut record.bytes);
-        record.entries.push((attachment, batches));
-        drop(records);
-        EntryWrite {
-            journal: self,
-            position,
-        }
+    /// Adds an entry, for which it must have room. Returns the place of its batches if they are kept.
+    pub(crate) fn add(&self, entry: NewEntry<'_>) -> Option<Kept> {
+        let Records { open, copier, .. } = &mut *self.records.borrow_mut();
+        let (attachment, bytes) = (entry.attachment.clone(), entry.batches.bytes);
+        open.copies
+            .extend(copier.reserve(ENTRY_HEADER_BYTES + bytes));
+        let header = Entry::header(attachment.marker.number, entry.position, bytes);
+        copier.add([header.as_flattened(), &[]]);
+        let (start, kept) = (copier.open_bytes(), entry.is_kept.then(|| copier.keep()));
+        entry.batches.copy_to(copier);
+        open.entries_bytes += ENTRY_HEADER_BYTES + bytes;
+        open.entries.push(Added {
+            attachment,
+            position: entry.position,
+            offset: entry.offset,
+            copy: open.copies.len(),
+            bytes: start..start + bytes,
+        });
+        kept
     }
 
     /// Ends when it has all entries so far.
-    pub(super) fn last_write(self: Rc<Self>) -> EntryWrite {
+    pub(crate) fn last_write(self: Rc<Self>) -> EntryWrite {
         let records = self.records.borrow();
         let position = records.next - u64::from(records.open.entries.is_empty());
         drop(records);
@@ -183,27 +217,30 @@ impl Journal {
             return;
         }
         let records = &mut *self.records.borrow_mut();
+        records.open.copies.extend(records.copier.take());
         std::mem::swap(&mut records.open, &mut records.other);
-        let (start, bytes) = (records.next, &mut records.other.bytes);
+        let (start, record) = (records.next, &records.other);
         let header = Header {
             durability: self.durability,
             file_bytes: self.limits.file_bytes() as u32,
             position: start,
             checkpoint: self.checkpoint.get(),
         };
-        header.seal(self.id, bytes);
-        records.next = header.next(bytes.len());
+        let first = Bytes::copy_from_slice(&header.encode(self.id, &record.copies));
+        let mut pieces: Pieces = std::iter::once(first)
+            .chain(record.copies.iter().cloned())
+            .collect();
+        let bytes = HEADER_BYTES + record.entries_bytes;
+        records.next = header.next(bytes);
         // The first write to a page fills it. The kernel would otherwise read it from the device if it was evicted.
         if records.next > start.next_multiple_of(PAGE_BYTES) {
-            bytes.resize(
-                (records.next.next_multiple_of(PAGE_BYTES) - start) as usize,
-                0,
-            );
+            let padded = (records.next.next_multiple_of(PAGE_BYTES) - start) as usize;
+            pieces.push(Bytes::from_static(&ZEROES[..padded - bytes]));
         }
-        let (pieces, at) = (
-            smallvec![bytes.split().freeze()],
-            start % self.limits.ring_bytes,
-        );
+        if self.durability == Durability::Synced {
+            pieces = smallvec![align(&pieces, &mut records.aligned)];
+        }
+        let at = start % self.limits.ring_bytes;
         records.write = Some((
             disk::write_in_ring(self.file.clone(), pieces, at),
             ring::timer::latest(),
@@ -224,13 +261,9 @@ impl Journal {
         }
         match written {
             Ok(()) => {
-                let entries = &mut records.other.entries;
-                self.new_entries.update(|it| it + entries.len() as u64);
-                // An unlock waits until its push has reached the cache, so the lists would otherwise be loaded one by one.
-                entries.iter().for_each(|it| it.0.pending().prefetch());
-                for (attachment, batches) in entries.drain(..) {
-                    attachment.pending().push(batches);
-                }
+                self.new_entries
+                    .update(|it| it + records.other.entries.len() as u64);
+                records.other.make_pending();
                 let before = self.position.replace(records.next);
                 if before == self.written.get()
                     || before / PROGRESS_BYTES < records.next / PROGRESS_BYTES
@@ -242,7 +275,7 @@ impl Journal {
                 // The file may have the record. So each log removes its marker before other batches take those places.
                 self.attachments.borrow().iter().for_each(|it| it.close());
                 self.is_closed.set(true);
-                (records.open, records.other) = Default::default();
+                (records.open, records.other, records.copier) = Default::default();
                 records.failure = Some(LogWriteFailure::before_a_byte(&error));
             }
         }
@@ -255,14 +288,31 @@ impl Journal {
 }
 
 impl Record {
-    /// Uses its memory again, from the start of a page as direct writes need it.
-    fn begin(&mut self, limits: Limits) {
-        let bytes = &mut self.bytes;
-        bytes.reserve((limits.record_bytes_max + PAGE_BYTES) as usize);
-        let skipped = bytes.as_ptr().align_offset(PAGE_BYTES as usize);
-        bytes.put_bytes(0, skipped + HEADER_BYTES);
-        bytes.advance(skipped);
+    /// Leaves it empty.
+    fn make_pending(&mut self) {
+        // An unlock waits until its push has reached the cache, so the lists would otherwise be loaded one by one.
+        (self.entries.iter()).for_each(|it| it.attachment.pending().prefetch());
+        for added in self.entries.drain(..) {
+            let batches = Batches {
+                position: added.position,
+                offset: added.offset,
+                bytes: self.copies[added.copy].slice(added.bytes),
+            };
+            added.attachment.pending().push(batches);
+        }
+        self.copies.clear();
+        self.entries_bytes = 0;
     }
+}
+
+/// Copies the pieces to the start of a page. `memory` is used again once the result is dropped.
+fn align(pieces: &[Bytes], memory: &mut BytesMut) -> Bytes {
+    memory.reserve(pieces.iter().map(Bytes::len).sum::<usize>() + PAGE_BYTES as usize);
+    let skipped = memory.as_ptr().align_offset(PAGE_BYTES as usize);
+    memory.put_bytes(0, skipped);
+    memory.advance(skipped);
+    pieces.iter().for_each(|it| memory.extend_from_slice(it));
+    memory.split().freeze()
 }
 
 impl EntryWrite {

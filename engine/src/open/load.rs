@@ -26,6 +26,7 @@ use crate::open::select_segments_to_recover::SegmentsToRecoverScope;
 use crate::producers::load::ProducerStateRebuildParams;
 use crate::producers::table::ProducerStateTable;
 use crate::read::recent_batches::RecentBatches;
+use crate::read::tail::Tail;
 use crate::segment::active::{ActiveSegment, SegmentRollAgeState, SegmentSearchStart};
 use crate::segment::active_file::ActiveFile;
 use crate::segment::file_name;
@@ -476,6 +477,7 @@ pub(crate) fn open_active(
             ..SegmentRollAgeState::new(now, config)
         },
         txn_index_bytes,
+        tail: Tail::default(),
         recent: RecentBatches::default(),
     };
     let tail = newest.map_or(Position::ZERO, |entry| entry.position);

@@ -1,20 +1,16 @@
 //! The last writes of a log, for readers that take small slices at its end. They get the memory that was written
 //! (`append/copies`), so a response is sent with one system call. Each slice of a file would take three.
 //!
-//! A log has a tail only while it has such readers. Owned by `segment/active_file`.
-//!
-//! Invariants: the writes are consecutive, and each has whole batches. Below the segment's end their bytes are those of
-//! the file. Later ones are of a write that is in flight or has failed.
+//! A log has a tail only while it has such readers. It consists of the `recent_batches` whose copies are kept.
 
-use crate::append::copies::{self, CHUNK_BYTES, CopyId};
+use crate::append::copies::{CHUNK_BYTES, Kept};
 use crate::log::Log;
 use crate::read::LogReadRange;
 use crate::read::slice_batches::SliceBatch;
 use bytes::Bytes;
-use protocol::ids::Position;
+use protocol::ids::Offset;
 use smallvec::SmallVec;
 use std::cell::Cell;
-use std::collections::VecDeque;
 use std::ops::Range;
 
 /// From about half of this size on, a slice costs as little from the file.
@@ -23,10 +19,9 @@ const _: () = assert!(TAIL_BYTES_MAX as usize <= CHUNK_BYTES);
 /// After a read this many bytes are kept, so that the next read of that reader finds all it lacks.
 const KEPT_AFTER_READ: u32 = 4 * TAIL_BYTES_MAX;
 
+/// Decides which writes are kept.
 #[derive(Debug, Default)]
 pub(crate) struct Tail {
-    /// The place of each copy in the file, oldest first.
-    writes: VecDeque<(Range<Position>, CopyId)>,
     /// What is left of [`KEPT_AFTER_READ`].
     wanted_bytes: Cell<u32>,
 }
@@ -48,70 +43,57 @@ impl Log {
         if from.offset < self.local_start_offset() || from.offset > self.log_end {
             return None;
         }
-        let file = &self.segments.active.file;
         if from.offset >= from.upper_bound.min(self.log_end) {
-            file.tail().wanted_bytes.set(KEPT_AFTER_READ);
+            self.segments.active.tail.on_read();
             return Some(TailSlice::default());
         }
         self.read_kept(from).or_else(|| self.read_pending(from))
     }
 
     fn read_kept(&self, from: &LogReadRange) -> Option<TailSlice> {
-        let (file, found) = (&self.segments.active.file, self.find_recent(from)?);
-        if file.end() - found.bytes.start > TAIL_BYTES_MAX {
+        let (active, found) = (&self.segments.active, self.find_recent(from)?);
+        if active.file.end() - found.bytes.start > TAIL_BYTES_MAX {
             return None;
         }
-        file.tail().wanted_bytes.set(KEPT_AFTER_READ);
+        active.tail.on_read();
+        let len = found.bytes.end - found.bytes.start;
         Some(TailSlice {
-            len: found.bytes.end - found.bytes.start,
-            pieces: file.tail().pieces(found.bytes)?,
+            len,
+            pieces: self.kept_pieces(from.offset, len)?,
             first_batch_bytes: found.first_batch_bytes,
             available_bytes: found.available_bytes,
         })
     }
+
+    /// `len` bytes from the batch with `offset` on. Batches that are side by side in a copy are one piece.
+    fn kept_pieces(&self, offset: Offset, mut len: u32) -> Option<SmallVec<[Bytes; 1]>> {
+        let mut batches = self.segments.active.recent.since(offset)?.peekable();
+        let mut pieces = SmallVec::new();
+        while len > 0 {
+            let (start, mut bytes): (Kept, u32) = (batches.peek()?.kept?, 0);
+            while let Some(next) = batches.next_if(|it| it.kept == Some(start.after(bytes))) {
+                bytes += next.bytes;
+            }
+            pieces.push(start.slice(bytes.min(len))?);
+            len = len.saturating_sub(bytes);
+        }
+        Some(pieces)
+    }
 }
 
 impl Tail {
-    /// Whether a write of up to `bytes` is to be kept.
-    pub(crate) fn wants(&self, bytes: usize) -> bool {
-        bytes <= self.wanted_bytes.get().min(TAIL_BYTES_MAX) as usize
+    /// Whether a write of `bytes` is to be kept. It then counts as kept.
+    pub(crate) fn admit(&self, bytes: usize) -> bool {
+        let wanted = self.wanted_bytes.get();
+        let is_kept = (1..=wanted.min(TAIL_BYTES_MAX) as usize).contains(&bytes);
+        if is_kept {
+            self.wanted_bytes.set(wanted - bytes as u32);
+        }
+        is_kept
     }
 
-    /// Adds the copies of a write that is about to begin. Without any, no earlier write can be read either.
-    pub(crate) fn add(&mut self, mut position: Position, copies: &[Bytes]) {
-        if copies.is_empty() || self.writes.back().is_some_and(|it| it.0.end != position) {
-            self.writes.clear();
-        }
-        for copy in copies {
-            let place = position..position + copy.len() as u32;
-            position = place.end;
-            self.wanted_bytes.update(|it| it - copy.len() as u32);
-            let is_old = |it: &mut (Range<Position>, _)| position - it.0.end > 2 * TAIL_BYTES_MAX;
-            while self.writes.pop_front_if(is_old).is_some() {}
-            self.writes.push_back((place, copies::keep(copy.clone())));
-        }
-    }
-
-    pub(crate) fn prefetch(&self) {
-        ring::prefetch::end(self.writes.back());
-        ring::prefetch::end(self.writes.front());
-    }
-
-    fn pieces(&self, mut wanted: Range<Position>) -> Option<SmallVec<[Bytes; 1]>> {
-        // Most readers want the last write.
-        let first = self
-            .writes
-            .iter()
-            .rposition(|it| it.0.start <= wanted.start)?;
-        let (mut writes, mut pieces) = (self.writes.range(first..), SmallVec::new());
-        while !wanted.is_empty() {
-            let (place, id) = writes.next().filter(|it| it.0.end > wanted.start)?;
-            let end = place.end.min(wanted.end);
-            let part = (wanted.start - place.start) as usize..(end - place.start) as usize;
-            pieces.push(copies::slice(*id, part)?);
-            wanted.start = end;
-        }
-        Some(pieces)
+    fn on_read(&self) {
+        self.wanted_bytes.set(KEPT_AFTER_READ);
     }
 }
 

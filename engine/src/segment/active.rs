@@ -2,6 +2,7 @@
 //!
 //! Does not access files: the data to write is returned to the caller.
 
+use crate::append::copies::Kept;
 use crate::config::LogConfig;
 use crate::index::active::{ActiveSegmentIndex, ActiveSegmentIndexLookupResult};
 use crate::index::entry::{
@@ -10,6 +11,7 @@ use crate::index::entry::{
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndex;
 use crate::read::recent_batches::{RecentBatchPosition, RecentBatches};
+use crate::read::tail::Tail;
 use crate::segment::active_file::ActiveFile;
 use crate::segment::record_times::RecordTimes;
 use protocol::ids::{Offset, Position, TimestampMs};
@@ -45,6 +47,7 @@ pub(crate) struct ActiveSegment {
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
     pub(crate) recent: RecentBatches,
+    pub(crate) tail: Tail,
 }
 
 /// The state that decides when a segment is closed because of its age.
@@ -117,11 +120,12 @@ impl ActiveSegment {
             age: SegmentRollAgeState::new(now, config),
             txn_index_bytes: 0,
             recent: RecentBatches::default(),
+            tail: Tail::default(),
         }
     }
 
     /// Adds a batch written at the end.
-    pub(crate) fn add_batch(&mut self, batch: &WrittenBatchMetadata) {
+    pub(crate) fn add_batch(&mut self, batch: &WrittenBatchMetadata, kept: Option<Kept>) {
         assert_eq!(
             batch.position,
             self.file.end(),
@@ -139,10 +143,11 @@ impl ActiveSegment {
             self.time_index.push(entry);
         }
         self.recent.push(RecentBatchPosition {
-            base_offset: batch.base_offset,
             last_offset: batch.last_offset,
+            last_offset_delta: (batch.last_offset.0 - batch.base_offset.0) as i32,
             position: batch.position,
             bytes: batch.bytes,
+            kept,
         });
     }
 

@@ -1,4 +1,4 @@
-//! The one owner of the active segment's file: its ends, the space after them, and its tail in memory.
+//! The one owner of the active segment's file: its ends, and the space after them.
 //!
 //! Decides what is done to the file, and `append/write` does it. Readers get only the descriptor and the readable end.
 //!
@@ -6,9 +6,8 @@
 //! most one. Zeroes, cuts and the undoing of a failed write rely on that, so they are steps of a write.
 
 use crate::append::write_back::{self, WriteBack};
-use crate::append::write_buffers::{LogWriteBuffers, Pieces};
+use crate::append::write_buffers::Pieces;
 use crate::append::zeroes::ZeroesAhead;
-use crate::read::tail::Tail;
 use bytes::Bytes;
 use protocol::ids::Position;
 use ring::file::File;
@@ -29,7 +28,6 @@ pub(crate) struct ActiveFile {
     is_cut: bool,
     zeroes: ZeroesAhead,
     write_back: WriteBack,
-    tail: Tail,
 }
 
 /// What one write does to the file, in this order.
@@ -62,7 +60,6 @@ impl ActiveFile {
             is_cut: false,
             zeroes: ZeroesAhead::new(end.0.into()),
             write_back: WriteBack::new(end.0.into()),
-            tail: Tail::default(),
         }
     }
 
@@ -77,12 +74,12 @@ impl ActiveFile {
     /// Appends wait while writeback allocates blocks for their file, so that is put off if it `may_roll_early`.
     pub(crate) fn begin_write(
         &mut self,
-        buffers: LogWriteBuffers,
+        pieces: Pieces,
         end_max: u64,
         may_roll_early: bool,
     ) -> FileWrite {
-        let mut write = self.write_at_end(Pieces::new());
-        write.pieces = self.extend(buffers);
+        let mut write = self.write_at_end(pieces);
+        self.extend(write.pieces.iter().map(Bytes::len).sum());
         if !write.pieces.is_empty() {
             let end = self.written.0.into();
             if self.has_reserved_blocks() || !may_roll_early {
@@ -94,15 +91,8 @@ impl ActiveFile {
     }
 
     /// Begins a write whose bytes the caller gives to the file or to a journal.
-    pub(crate) fn extend(&mut self, buffers: LogWriteBuffers) -> Pieces {
-        let is_for_tail = buffers.is_for_tail;
-        let pieces = buffers.finish();
-        if !pieces.is_empty() {
-            self.written += pieces.iter().map(Bytes::len).sum::<usize>() as u32;
-            let copies = if is_for_tail { &pieces[..] } else { &[] };
-            self.tail.add(self.readable, copies);
-        }
-        pieces
+    pub(crate) fn extend(&mut self, bytes: usize) {
+        self.written += bytes as u32;
     }
 
     /// Plans what follows when the pending bytes have reached the file.
@@ -169,10 +159,6 @@ impl ActiveFile {
     /// Whether it has ever had reserved blocks.
     pub(crate) fn was_prepared(&self) -> bool {
         self.reserved_bytes > 0
-    }
-
-    pub(crate) fn tail(&self) -> &Tail {
-        &self.tail
     }
 
     fn on_cut(&mut self) {
