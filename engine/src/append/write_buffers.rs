@@ -96,3 +96,37 @@ fn for_each_patched(
         offset = offset + i64::from(batch.header.last_offset_delta) + 1;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::append::check_batches_and_enqueue::AppendCheckOutcome;
+    use crate::tests::{batch, of_client};
+    use protocol::ids::Offset;
+
+    #[test]
+    fn small_batches_are_copied_together_and_large_ones_are_not() {
+        let batches = [1, 2, 200, 3].map(|records| batch(records, 0));
+        let check = |it| match QueuedAppend::check(of_client(it), &Default::default(), None) {
+            Ok(AppendCheckOutcome::Ready(queued)) => queued,
+            other => panic!("{other:?}"),
+        };
+        let info = LogAppendInfo {
+            first_offset: Offset::ZERO,
+            last_offset: Offset::ZERO,
+            log_append_time: TimestampMs::NONE,
+            log_start_offset: Offset::ZERO,
+            duplicate: false,
+        };
+        let new = NewBatches {
+            appends: &batches.clone().map(check),
+            outcomes: &vec![(0, Ok(info)); 4],
+            bytes: batches.concat().len(),
+        };
+        let ([a, b, large, c], pieces) = (batches.each_ref().map(Bytes::len), new.pieces());
+        let sizes = Vec::from_iter(pieces.iter().map(Bytes::len));
+        assert_eq!(sizes, [a + b + 17, large - 17, c]);
+        assert_eq!(pieces[1].as_ptr(), batches[2][17..].as_ptr());
+        assert_eq!(pieces.concat(), new.kept().0[0]);
+    }
+}

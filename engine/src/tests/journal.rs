@@ -1,6 +1,7 @@
 //! Logs that write through small journals, with the steps of a shard made one at a time.
 
 mod cases;
+mod large_records;
 mod random;
 
 use super::world::{Stop, World, keyed};
@@ -11,6 +12,7 @@ use crate::journal::Durability::{self, Synced, Written};
 use crate::journal::passes::Pace;
 use crate::journal::writer::Journal;
 use crate::journal::{Limits, Setting, replay_offline};
+use crate::{LogWriteResult, PlannedLogWrite};
 use protocol::ids::BrokerId;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -114,16 +116,7 @@ impl Shard {
                 .iter()
                 .find(|it| it.durability == durability_of(log));
             let journal = journal.filter(|_| log.in_flight.as_ref().unwrap().journal.is_some());
-            let written = run(async {
-                let mut write = write.start();
-                std::future::poll_fn(|context| {
-                    journal
-                        .inspect(|it| it.submit())
-                        .inspect(|it| it.complete(context, drop));
-                    Pin::new(&mut write).poll(context)
-                })
-                .await
-            });
+            let written = run_beside(journal, write);
             let (offset, mut done) = (log.log_end_offset().0, Vec::new());
             log.finish_write(written, &mut done);
             let state = world.state(log);
@@ -156,6 +149,20 @@ impl Shard {
         let mut all = self.journals.drain(..);
         all.try_for_each(|it| world.step(|_| run(it.remove())))
     }
+}
+
+/// Runs a write, and what the shard does for the journal meanwhile.
+fn run_beside(journal: Option<&Rc<Journal>>, write: PlannedLogWrite) -> LogWriteResult {
+    run(async {
+        let mut write = write.start();
+        std::future::poll_fn(|context| {
+            journal
+                .inspect(|it| it.submit())
+                .inspect(|it| it.complete(context, drop));
+            Pin::new(&mut write).poll(context)
+        })
+        .await
+    })
 }
 
 fn durability_of(log: &Log) -> Durability {

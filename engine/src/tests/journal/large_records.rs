@@ -1,0 +1,77 @@
+//! Records of a journal whose entries take several copies, compared with a log that has no journal.
+
+use super::*;
+use crate::append::copies::CHUNK_BYTES;
+
+/// Between two stored batches are a duplicate and one that is rejected.
+fn appends(round: i32) -> [AppendRequest; 4] {
+    let records = 100 + 150 * (round as usize % 4);
+    let first = idempotent(round.into(), 0, 0, records);
+    let out_of_order = idempotent(round.into(), 0, 5000, 3);
+    [first.clone(), first, out_of_order, batch(records, 7)].map(of_client)
+}
+
+fn assert_equal_to_a_plain_log(flush_records: i64) {
+    let config = LogConfig {
+        flush_records,
+        ..LogConfig::default()
+    };
+    let (place, mut world) = (TestLog::new(config.clone()), World::new());
+    let mut plain = place.open(Shutdown::Closed);
+    let mut shard = Shard::start(&mut world, &["synced", "written", "large"]).unwrap();
+    shard.remove_journals(&mut world).unwrap();
+    append(&mut plain, batch(1, 0)).unwrap();
+    let logs = &mut shard.logs;
+    (logs.iter_mut()).for_each(|it| it.set_config(config.clone().into()));
+    let (durability, health) = (durability_of(&logs[0]), logs[0].health.clone());
+    let limits = Limits::of(durability);
+    let created = health.journals.create(durability, limits).unwrap();
+    let journal = Rc::new(Journal::new(created, durability, limits, health));
+    let mut largest = 0;
+    for round in 0..12 {
+        let (before, from) = (plain.size_bytes(), plain.log_end_offset());
+        append_all(&mut plain, appends(round));
+        let plan = |log: &mut Log| {
+            appends(round)
+                .into_iter()
+                .try_for_each(|it| log.enqueue(it))
+                .unwrap();
+            log.plan_write(NOW, Some(journal.clone())).unwrap()
+        };
+        let writes = Vec::from_iter(logs.iter_mut().map(plan));
+        for (log, write) in logs.iter_mut().zip(writes) {
+            log.finish_write(run_beside(Some(&journal), write), &mut Vec::new());
+            let range = LogReadRange {
+                offset: from,
+                upper_bound: log.log_end_offset(),
+                bytes_max: 1 << 20,
+                min_one_batch: true,
+            };
+            let tail = log
+                .read_tail(&range)
+                .map(|it| Vec::from_iter(it.into_pieces()).concat());
+            assert!(
+                round < 2 || tail == Some(read(&plain, range)),
+                "round {round}"
+            );
+        }
+        largest = largest.max((plain.size_bytes() - before) * logs.len() as u64);
+    }
+    assert!(largest > CHUNK_BYTES as u64);
+    drop((shard, journal));
+    world.open().unwrap();
+    for log in world.load().unwrap() {
+        let all = |log| read_bytes(log, Offset(1), 1 << 20);
+        assert!(all(&log) == all(&plain));
+    }
+}
+
+#[test]
+fn readers_and_the_replay_get_the_batches_of_a_written_journal() {
+    assert_equal_to_a_plain_log(i64::MAX);
+}
+
+#[test]
+fn readers_and_the_replay_get_the_batches_of_a_synced_journal() {
+    assert_equal_to_a_plain_log(1);
+}
