@@ -46,6 +46,8 @@ fn the_replay_command_gives_up_no_missing_journal_by_itself() {
     fs::rename(&journal, &away).unwrap();
     let refused = chiplog(&["segments", "replay", directory.to_str().unwrap()]);
     assert!(refused.errors.contains("--accept-missing"), "{refused:?}");
+    let verified = chiplog(&["segments", "verify", directory.to_str().unwrap()]);
+    assert!(verified.output.contains("More may be lost"), "{verified:?}");
     fs::rename(away, journal).unwrap();
     node.start_again();
     assert_eq!(acknowledged.count_lost(&node), 0);

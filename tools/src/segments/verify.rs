@@ -9,7 +9,7 @@ use std::thread;
 
 use clap::Args;
 use client::note;
-use engine::verify::{Finding, Partition, Report, Selection, verify};
+use engine::verify::{Finding, Kind, Partition, Report, Selection, verify};
 use remote::inventory::Stored;
 use serde_json::{Value, json};
 
@@ -45,6 +45,8 @@ struct Summary {
     bytes: u64,
     batches: u64,
     lost_offsets: i64,
+    /// Records are missing whose offsets nothing shows, such as those of a missing journal.
+    has_uncounted_loss: bool,
     is_damaged: bool,
     is_remote: bool,
     /// Only kept for JSON.
@@ -227,6 +229,8 @@ impl Summary {
         out: &mut dyn Write,
     ) -> io::Result<()> {
         self.is_damaged |= findings.iter().any(Finding::is_damage);
+        let is_uncounted = |it: &Finding| it.kind == Kind::Missing && it.lost.is_empty();
+        self.has_uncounted_loss |= findings.iter().any(is_uncounted);
         if !options.json {
             return findings.iter().try_for_each(|it| super::print(it, out));
         }
@@ -257,6 +261,12 @@ impl Summary {
                 "Damaged partitions: {}, lost offsets: {}.{advice}",
                 self.damaged_partitions.len(),
                 self.lost_offsets
+            )?;
+        }
+        if self.has_uncounted_loss {
+            writeln!(
+                out,
+                "More may be lost: that number has only the offsets that the findings name."
             )?;
         }
         match self.errors.len() {
