@@ -104,6 +104,10 @@ impl Dispatcher {
         times: QueuedRequestTimes,
         admitted: Admission,
     ) {
+        // One for which it has waited may have closed the connection.
+        if connection.responses.is_closing() {
+            return;
+        }
         let (shard, slot) = (&self.shard, connection.responses.reserve());
         // A large request is served in steps, and a transaction may have to be verified.
         let is_usual = admitted.permit.is_none() && admitted.next.is_none();
