@@ -125,6 +125,7 @@ impl Copier {
         COPIES.with_borrow_mut(|copies| {
             if let Some(full) = self.chunk.take() {
                 copies.close(full);
+                copies.apply_limit();
             }
             self.chunk = Some(Chunk::reuse(&mut copies.released));
         });
@@ -164,8 +165,8 @@ pub fn free_written_copies() {
     });
 }
 
-/// Drops the copies that the calling thread had kept before the last call, and frees all unused memory. To be called
-/// periodically.
+/// Drops the copies that the calling thread had kept before the last call, and frees all unused memory but a chunk for
+/// each journal. To be called periodically.
 pub fn expire_copies() {
     let is_unused = COPIES.with_borrow_mut(|copies| {
         let end = copies.end();
@@ -202,12 +203,15 @@ impl Copies {
     }
 
     fn close(&mut self, chunk: Chunk) {
-        if chunk.kept_end <= self.first {
-            return self.released.push_back(chunk);
+        match chunk.kept_end <= self.first {
+            true => self.released.push_back(chunk),
+            false => self.full.push_back(chunk),
         }
-        self.full.push_back(chunk);
+    }
+
+    fn apply_limit(&mut self) {
         let chunks_max = KEPT_BYTES_MAX.min(pool().limit_bytes() / 16) / CHUNK_BYTES;
-        if self.full.len() > chunks_max {
+        while self.full.len() > chunks_max {
             self.drop_before(self.full[0].kept_end);
         }
     }

@@ -30,7 +30,9 @@ pub(crate) struct NewBatches<'a> {
 impl NewBatches<'_> {
     /// Adds them to the open copy, which must have room.
     pub(crate) fn copy_to(self, copier: &mut Copier) {
+        let end = copier.open_bytes() + self.bytes;
         self.for_each(|head, body, _| copier.add([head, body]));
+        assert_eq!(copier.open_bytes(), end, "the planned batches are copied");
     }
 
     /// One piece, which readers get too.

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::append::copies::CHUNK_BYTES;
+use crate::config::MessageTimestampType;
 
 /// Between two stored batches are a duplicate and one that is rejected.
 fn appends(round: i32) -> [AppendRequest; 4] {
@@ -11,11 +12,7 @@ fn appends(round: i32) -> [AppendRequest; 4] {
     [first.clone(), first, out_of_order, batch(records, 7)].map(of_client)
 }
 
-fn assert_equal_to_a_plain_log(flush_records: i64) {
-    let config = LogConfig {
-        flush_records,
-        ..LogConfig::default()
-    };
+fn assert_equal_to_a_plain_log(config: LogConfig) {
     let (place, mut world) = (TestLog::new(config.clone()), World::new());
     let mut plain = place.open(Shutdown::Closed);
     let mut shard = Shard::start(&mut world, &["synced", "written", "large"]).unwrap();
@@ -68,10 +65,14 @@ fn assert_equal_to_a_plain_log(flush_records: i64) {
 
 #[test]
 fn readers_and_the_replay_get_the_batches_of_a_written_journal() {
-    assert_equal_to_a_plain_log(i64::MAX);
+    assert_equal_to_a_plain_log(LogConfig::default());
 }
 
 #[test]
 fn readers_and_the_replay_get_the_batches_of_a_synced_journal() {
-    assert_equal_to_a_plain_log(1);
+    assert_equal_to_a_plain_log(LogConfig {
+        flush_records: 1,
+        timestamp_type: MessageTimestampType::LogAppendTime,
+        ..LogConfig::default()
+    });
 }
