@@ -14,7 +14,7 @@ use crate::disk;
 use crate::disk::atomic_file;
 use crate::log::Log;
 use bytes::Bytes;
-use protocol::ids::{Offset, Position};
+use protocol::ids::{Offset, Position, Uuid};
 use ring::file::File;
 use std::fs::OpenOptions;
 use std::io::{self, IoSlice};
@@ -33,6 +33,7 @@ pub(crate) struct Attachment {
     is_released: AtomicBool,
     is_detached: AtomicBool,
     marker_path: PathBuf,
+    topic_id: Option<Uuid>,
     limits: Limits,
     file: File,
     health: Arc<LogDirectoryHealth>,
@@ -78,6 +79,7 @@ impl Attachment {
             is_released: AtomicBool::new(false),
             is_detached: AtomicBool::new(false),
             marker_path: log.directory.join(marker.to_string()),
+            topic_id: log.topic_id,
             file: log.segments.active.file.shared().clone(),
             health: log.health.clone(),
             writing: Mutex::default(),
@@ -108,7 +110,7 @@ impl Attachment {
             return Ok(());
         }
         let marker = disk::create(&self.marker_path)?;
-        disk::write_at(&marker, Marker::text(0).as_bytes(), 0)?;
+        disk::write_at(&marker, Marker::text(self.topic_id, 0).as_bytes(), 0)?;
         match self.durability {
             Durability::Written => Ok(()),
             Durability::Synced => disk::sync_all(&marker),
@@ -126,7 +128,11 @@ impl Attachment {
             {
                 Ok(())
             }
-            marker => disk::write_at(&marker?, Marker::text(position).as_bytes(), 0),
+            marker => disk::write_at(
+                &marker?,
+                Marker::text(self.topic_id, position).as_bytes(),
+                0,
+            ),
         }
     }
 

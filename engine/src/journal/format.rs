@@ -3,7 +3,7 @@
 use super::Durability;
 use bytes::{Buf, BufMut, Bytes};
 use protocol::checksum::{crc32c, crc32c_append};
-use protocol::ids::{Offset, Position};
+use protocol::ids::{Offset, Position, Uuid};
 use std::fmt;
 
 const PREFIX: &str = "chiplog.journal.";
@@ -15,7 +15,8 @@ pub(crate) const ENTRY_HEADER_BYTES: usize = 12;
 const COVERED_FROM: usize = 12;
 pub(crate) const PAGE_BYTES: u64 = 4096;
 const ALIGNMENT_MIN: usize = 8;
-/// The start of a marker's last line.
+/// The starts of a marker's last two lines.
+const TOPIC_ID: &str = "topic_id=";
 const REACHED: &str = "position=";
 
 /// A random number. Each record begins with it, so no client can send bytes that look like a record.
@@ -95,12 +96,18 @@ impl Marker {
     }
 
     /// The content of a marker whose journal has reached this position.
-    pub(crate) fn text(position: u64) -> String {
+    pub(crate) fn text(topic_id: Option<Uuid>, position: u64) -> String {
+        let topic = topic_id.map_or_else(String::new, |id| format!("{TOPIC_ID}{id}\n"));
         format!(
             "The last records of this partition may be only in a journal of its log directory.\n\
              Do not delete this file. A start of the node, or `chiplog segments replay`, completes the segment.\n\
-             {REACHED}{position:020}\n"
+             {topic}{REACHED}{position:020}\n"
         )
+    }
+
+    pub(crate) fn topic_id_in(text: &str) -> Option<Uuid> {
+        text.lines()
+            .find_map(|it| it.strip_prefix(TOPIC_ID)?.parse().ok())
     }
 
     pub(crate) fn position_in(text: &str) -> Option<u64> {

@@ -7,7 +7,7 @@
 mod found;
 mod segment;
 
-pub(crate) use found::{damaged_journals, has_journals, markers_in};
+pub(crate) use found::{has_journals, markers_in};
 
 use super::format::{Contents, Entry};
 use crate::directory::meta_properties::{self, MetaProperties};
@@ -20,6 +20,7 @@ use crate::verify::Offsets;
 use crate::verify::layout::{name_of, refusal};
 use crate::{TopicPartition, disk};
 use found::{JournalFile, Marked, journals_in, marked_for};
+use protocol::checksum::crc32c;
 use protocol::ids::Offset;
 use segment::Copied;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +40,15 @@ pub struct Replayed {
     /// What a damaged or missing file has cost.
     pub losses: Vec<Loss>,
     must_sync: bool,
+    /// The journals with batches that no segment has got.
+    kept: Vec<PathBuf>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Replay,
+    /// Only finds the losses, and changes no file.
+    Preview,
 }
 
 /// Records that may have been acknowledged, and that a replay could not bring back.
@@ -48,7 +58,7 @@ pub struct Loss {
     pub path: PathBuf,
     /// From the end of the log to the last offset that is known to have existed. Later ones may be lost too.
     pub offsets: Option<Range<Offset>>,
-    cause: String,
+    pub(crate) cause: String,
 }
 
 /// Whether the last batches of this segment may be only in a journal.
@@ -102,6 +112,25 @@ pub fn replay_offline(
     replayed
 }
 
+/// The losses that a replay would report. None while a node changes the journals, whose files then seem to disagree.
+pub(crate) fn preview(directory: &Path, all: &[PathBuf]) -> io::Result<Vec<Loss>> {
+    let checksums = |journals: &[JournalFile]| {
+        let of = |it: &JournalFile| Ok((it.id, crc32c(&it.read()?)));
+        journals.iter().map(of).collect::<io::Result<Vec<_>>>()
+    };
+    let journals = journals_in(directory)?;
+    let before = checksums(&journals)?;
+    let marked = marked_for(directory, &journals, all)?;
+    let mut losses = Replayed::of(directory, &journals, &marked, Mode::Preview)?.losses;
+    if !losses.is_empty()
+        && (marked_for(directory, &journals, all)?.len() != marked.len()
+            || checksums(&journals_in(directory)?)? != before)
+    {
+        losses.clear();
+    }
+    Ok(losses)
+}
+
 /// A missing journal is not given up while another directory may be the mount point of a disk that is late.
 pub(crate) fn require_at_start(directory: &Path, all: &[PathBuf]) -> io::Result<()> {
     let is_away = |it: &&PathBuf| !matches!(MetaProperties::read(it), Ok(Some(_)));
@@ -141,29 +170,11 @@ fn replay(
 ) -> io::Result<Replayed> {
     let journals = journals_in(directory)?;
     let marked = marked_for(directory, &journals, all)?;
-    let (mut replayed, mut kept) = (Replayed::default(), Vec::new());
     for it in &marked {
         // It exists only after changes by hand. The indexes lack the copied batches.
         atomic_file::remove(&it.directory.with_file_name(CLEAN_SHUTDOWN))?;
     }
-    for journal in &journals {
-        let own = Vec::from_iter(marked.iter().filter(|it| it.is_of(journal)));
-        if (!journal.is_kept || !own.is_empty()) && replayed.add(journal, &own)? {
-            kept.push(journal);
-        }
-    }
-    for it in marked.iter().filter(|it| it.lacks_journal(&journals)) {
-        replayed.losses.push(it.loss("is missing", &[])?);
-    }
-    if marked.is_empty()
-        && !has_journals(directory)?
-        && MetaProperties::has_journal_mark(directory)?
-    {
-        let cause = "its journals were deleted, or were not copied with it";
-        replayed
-            .losses
-            .push(Loss::unknown(directory, cause.to_owned()));
-    }
+    let mut replayed = Replayed::of(directory, &journals, &marked, Mode::Replay)?;
     lower_recovery_points(directory, &mut replayed.losses)?;
     replayed.losses.iter().for_each(report);
     if replayed.must_sync {
@@ -177,10 +188,11 @@ fn replay(
         }
     }
     MetaProperties::unmark_journal(directory)?;
+    let is_kept_now = |it: &JournalFile| replayed.kept.contains(&it.path);
     for journal in &journals {
-        if kept.contains(&journal) {
+        if is_kept_now(journal) {
             journal.keep()?;
-        } else if !journal.is_kept || kept.iter().any(|it| !it.is_kept) {
+        } else if !journal.is_kept || journals.iter().any(|it| is_kept_now(it) && !it.is_kept) {
             // Only those of the last crash are kept.
             atomic_file::remove(&journal.path)?;
         }
@@ -190,8 +202,37 @@ fn replay(
 }
 
 impl Replayed {
+    /// Completes the segments.
+    fn of(
+        directory: &Path,
+        journals: &[JournalFile],
+        marked: &[Marked],
+        mode: Mode,
+    ) -> io::Result<Self> {
+        let mut replayed = Self::default();
+        for journal in journals {
+            let own = Vec::from_iter(marked.iter().filter(|it| it.is_of(journal)));
+            if (!journal.is_kept || !own.is_empty()) && replayed.add(journal, &own, mode)? {
+                replayed.kept.push(journal.path.clone());
+            }
+        }
+        for it in marked.iter().filter(|it| it.lacks_journal(journals)) {
+            replayed.losses.push(it.loss("is missing", &[], mode)?);
+        }
+        if marked.is_empty()
+            && !has_journals(directory)?
+            && MetaProperties::has_journal_mark(directory)?
+        {
+            let cause = "its journals were deleted, or were not copied with it";
+            replayed
+                .losses
+                .push(Loss::unknown(directory, cause.to_owned()));
+        }
+        Ok(replayed)
+    }
+
     /// Copies the entries of one journal. Returns whether it has batches that no segment has got.
-    fn add(&mut self, journal: &JournalFile, marked: &[&Marked]) -> io::Result<bool> {
+    fn add(&mut self, journal: &JournalFile, marked: &[&Marked], mode: Mode) -> io::Result<bool> {
         let file = journal.read()?;
         let contents = journal.contents(&file, marked)?;
         let mut by_number: BTreeMap<u32, Vec<Entry<'_>>> = BTreeMap::new();
@@ -201,18 +242,18 @@ impl Replayed {
         let earlier_losses = self.losses.len();
         for it in marked {
             let entries = by_number.get(&it.marker.number);
-            self.add_segment(it, entries.map_or(&[], Vec::as_slice), &contents)?;
+            self.add_segment(it, entries.map_or(&[], Vec::as_slice), &contents, mode)?;
         }
         let numbers = BTreeSet::from_iter(marked.iter().map(|it| it.marker.number));
         by_number.retain(|number, _| !numbers.contains(number) && !contents.is_released(*number));
         if !by_number.is_empty() && !journal.is_kept {
             let cause = format!(
-                "it has batches for {} partitions whose directories or markers are gone, and is kept in case they return",
+                "it has batches for partitions whose directories or markers are gone ({} of them), and is kept in case they return",
                 by_number.len()
             );
             self.losses.push(Loss::unknown(&journal.path, cause));
         }
-        if !contents.is_damaged {
+        if !contents.is_damaged && mode == Mode::Replay {
             // A repeated replay must not miss the markers that this one removes.
             super::files::release(&journal.path, contents.file_bytes, numbers)?;
         }
@@ -227,22 +268,30 @@ impl Replayed {
         marked: &Marked,
         entries: &[Entry<'_>],
         of: &Contents<'_>,
+        mode: Mode,
     ) -> io::Result<()> {
-        let state = match marked.copy(entries, &mut self.bytes)? {
+        let journal = marked.marker.journal;
+        let mut refuse = |cause| {
+            self.losses.push(Loss::unknown(&marked.directory, cause));
+            Ok(())
+        };
+        let state = match marked.copy(entries, mode, &mut self.bytes)? {
             Copied::UpToOtherRecords => {
-                let cause = format!(
-                    "another broker has continued this log without the journal {}",
-                    marked.marker.journal
-                );
-                self.losses.push(Loss::unknown(&marked.directory, cause));
-                return Ok(());
+                return refuse(format!(
+                    "another broker has continued this log without the journal {journal}"
+                ));
+            }
+            Copied::NoneOfOtherTopic => {
+                return refuse(format!(
+                    "the journal {journal} is of another topic with this name, and is not replayed"
+                ));
             }
             _ if of.is_damaged && of.is_synced => "is damaged",
             _ if of.is_damaged => "is damaged, or incomplete after a power loss",
             Copied::UpToGap => "continues after the end of the segment",
             Copied::All => return Ok(()),
         };
-        self.losses.push(marked.loss(state, entries)?);
+        self.losses.push(marked.loss(state, entries, mode)?);
         Ok(())
     }
 }

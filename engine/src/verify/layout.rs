@@ -1,7 +1,8 @@
 //! Finds the partitions and segments that a path names, and what each segment must contain.
 
+use super::Journals;
 use super::log_dir::LogDir;
-use super::{Finding, Kind, listed};
+use super::{Finding, listed};
 use crate::compact::batch_list::Section;
 use crate::directory::partition_files;
 use crate::index::entry::RELATIVE_OFFSET_MAX;
@@ -77,6 +78,11 @@ pub struct Segment {
 impl Selection {
     /// An error if the path has no log.
     pub fn of(path: &Path) -> io::Result<Self> {
+        Self::among(path, Arc::new(Journals::in_all(&[path.to_owned()])))
+    }
+
+    /// The same for one of the paths that `journals` was made from.
+    pub fn among(path: &Path, journals: Arc<Journals>) -> io::Result<Self> {
         disk::metadata(path)?;
         if !disk::is_directory(path)? {
             let is_index = path
@@ -99,7 +105,7 @@ impl Selection {
                 findings: Vec::new(),
             });
         }
-        let log_dir = Arc::new(LogDir::read(path)?);
+        let log_dir = Arc::new(LogDir::read(path, journals)?);
         let partitions: Vec<_> = partitions_in(path)?
             .iter()
             .map(|it| Partition::read(it, log_dir.clone()))
@@ -111,7 +117,12 @@ impl Selection {
         match log_dir.is_formatted || !partitions.is_empty() {
             true => Ok(Self {
                 partitions,
-                findings: [log_dir.findings.clone(), log_dir.absent_partitions()?].concat(),
+                findings: [
+                    log_dir.findings.clone(),
+                    log_dir.absent_partitions()?,
+                    log_dir.journals.of_directory(path),
+                ]
+                .concat(),
             }),
             false => Ok(Self {
                 partitions: vec![Ok(Partition::at(path)?)],
@@ -139,32 +150,14 @@ impl Partition {
         Ok(found)
     }
 
-    /// Says that its last records may be only in a journal, or that this journal is damaged or gone.
+    /// Says that its last records may be only in a journal, or why a replay would not add them.
     pub fn journal_finding(&self) -> Option<Finding> {
-        let marker = self.marker?;
-        let journal = self.log_dir.path.join(marker.journal.to_string());
-        let exists = |path: &Path| disk::exists(path).unwrap_or(true);
-        // A running node removes the marker first.
-        let is_lost = self.log_dir.is_formatted
-            && !exists(&journal)
-            && exists(&self.path.join(marker.to_string()));
-        let (kind, state) = match self.log_dir.is_damaged(marker.journal) {
-            _ if is_lost => (
-                Kind::Missing,
-                ", which is missing, so an unknown number of records is lost".into(),
-            ),
-            Ok(true) => (Kind::Missing, ", which is damaged or incomplete".into()),
-            Ok(false) => (
-                Kind::Note,
-                ". If the node is stopped, `chiplog segments replay` adds them".into(),
-            ),
-            Err(error) => (Kind::Note, format!(", which could not be checked: {error}")),
-        };
-        let cause = format!(
-            "its last records may be only in the journal {}{state}",
-            marker.journal
-        );
-        Some(Finding::new(kind, self.path.clone(), cause))
+        let (log_dir, journal) = (&self.log_dir, self.marker?.journal);
+        Some(
+            log_dir
+                .journals
+                .of_partition(&log_dir.path, &self.path, journal),
+        )
     }
 
     /// The size of its segments.
@@ -320,7 +313,8 @@ impl Partition {
         let resolved = disk::resolve(path)?;
         let is_named = TopicPartition::from_directory_name(name_of(path)).is_some();
         let path = if is_named { path } else { &resolved };
-        Self::read(path, Arc::new(LogDir::read(&parent(path))?))
+        let journals = Arc::new(Journals::in_all(&[parent(path)]));
+        Self::read(path, Arc::new(LogDir::read(&parent(path), journals)?))
     }
 
     fn restricted_to(mut self, file: &Path) -> io::Result<Self> {

@@ -1,14 +1,12 @@
 //! What a log directory says about its partitions: checkpoints, and the topics' ids in its metadata log.
 
 use super::layout::{Partition, Segment, list};
-use super::{Finding, Kind, Reader, spacing};
+use super::{Finding, Journals, Kind, Reader, spacing};
 use crate::directory::meta_properties::{self, MetaProperties};
 use crate::directory::{
     CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, LOG_STARTS, METADATA_TOPIC, RECOVERY_POINTS,
     checkpoint,
 };
-use crate::journal::format::JournalId;
-use crate::journal::replay::damaged_journals;
 use crate::segment::sealed::modified;
 use crate::{TopicPartition, disk};
 use protocol::batch::BatchView;
@@ -18,7 +16,7 @@ use protocol::wire::WireDecoder;
 use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 type Offsets = HashMap<TopicPartition, Offset>;
 
@@ -35,11 +33,11 @@ pub(crate) struct LogDir {
     pub(super) cleaned: Offsets,
     pub(super) findings: Vec<Finding>,
     topic_ids: OnceLock<HashMap<String, Uuid>>,
-    damaged_journals: OnceLock<io::Result<Vec<JournalId>>>,
+    pub(super) journals: Arc<Journals>,
 }
 
 impl LogDir {
-    pub(super) fn read(path: &Path) -> io::Result<Self> {
+    pub(super) fn read(path: &Path, journals: Arc<Journals>) -> io::Result<Self> {
         let mut findings = Vec::new();
         let mut offsets = |name| {
             let file = path.join(name);
@@ -62,6 +60,7 @@ impl LogDir {
             high_watermarks: offsets(HIGH_WATERMARKS)?,
             log_starts: offsets(LOG_STARTS)?,
             cleaned: offsets(CLEANED)?,
+            journals,
             ..Self::default()
         };
         unless_invalid(
@@ -95,13 +94,6 @@ impl LogDir {
                 )
             })
             .collect())
-    }
-
-    pub(super) fn is_damaged(&self, journal: JournalId) -> Result<bool, &io::Error> {
-        let all = self
-            .damaged_journals
-            .get_or_init(|| damaged_journals(&self.path));
-        all.as_ref().map(|it| it.contains(&journal))
     }
 
     /// `None` also without a readable metadata log, which has its own check.

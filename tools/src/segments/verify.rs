@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::path::PathBuf;
-use std::sync::{Mutex, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 
 use clap::Args;
 use client::note;
-use engine::verify::{Finding, Kind, Partition, Report, Selection, verify};
+use engine::verify::{Finding, Journals, Kind, Partition, Report, Selection, verify};
 use remote::inventory::Stored;
 use serde_json::{Value, json};
 
@@ -76,8 +76,9 @@ pub(super) fn run(options: &Options, out: &mut dyn Write) -> io::Result<Status> 
 
 fn of_files(options: &Options, out: &mut dyn Write) -> io::Result<Summary> {
     let (mut summary, mut partitions) = (Summary::default(), Vec::new());
+    let journals = Arc::new(Journals::in_all(&options.paths));
     for path in &options.paths {
-        match Selection::of(path) {
+        match Selection::among(path, journals.clone()) {
             Ok(selection) => {
                 summary.add(selection.findings, options, out)?;
                 partitions.extend(selection.partitions);

@@ -5,6 +5,7 @@ use crate::disk::error::invalid_file;
 use crate::journal::format::{Contents, JournalId, Marker};
 use crate::verify::layout::{list, name_of, partitions_in};
 use crate::{PartitionDirectoryKind, TopicPartition, disk};
+use protocol::ids::Uuid;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -25,6 +26,7 @@ pub(super) struct Marked {
     pub(super) marker: Marker,
     /// The journal had at least this position.
     reached: u64,
+    pub(super) topic_id: Option<Uuid>,
 }
 
 impl JournalFile {
@@ -46,13 +48,6 @@ impl JournalFile {
         Ok(contents)
     }
 
-    /// A file that is written while it is read seems to have gaps.
-    fn is_damaged(&self, marked: &[Marked]) -> io::Result<bool> {
-        let own = Vec::from_iter(marked.iter().filter(|it| it.is_of(self)));
-        let file = self.read()?;
-        Ok(self.contents(&file, &own)?.is_damaged && self.read()? == file)
-    }
-
     pub(super) fn keep(&self) -> io::Result<()> {
         let kept = self.path.with_file_name(format!("{}{KEPT}", self.id));
         disk::rename(&self.path, &kept)
@@ -72,17 +67,6 @@ impl Marked {
 /// Whether a log directory has journals that were not replayed.
 pub(crate) fn has_journals(directory: &Path) -> io::Result<bool> {
     Ok(journals_in(directory)?.iter().any(|it| !it.is_kept))
-}
-
-/// The journals of a log directory that a replay would find damaged. A node may be using them.
-pub(crate) fn damaged_journals(directory: &Path) -> io::Result<Vec<JournalId>> {
-    let (marked, mut damaged) = (marked_in(directory)?, Vec::new());
-    for journal in journals_in(directory)? {
-        if journal.is_damaged(&marked)? {
-            damaged.push(journal.id);
-        }
-    }
-    Ok(damaged)
 }
 
 pub(super) fn journals_in(directory: &Path) -> io::Result<Vec<JournalFile>> {
@@ -137,10 +121,12 @@ fn marked_in(directory: &Path) -> io::Result<Vec<Marked>> {
                     Err(error) if error.kind() == io::ErrorKind::InvalidData => None,
                     text => text?,
                 };
+                let text = text.unwrap_or_default();
                 marked.push(Marked {
                     directory: directory.clone(),
                     marker,
-                    reached: text.and_then(|it| Marker::position_in(&it)).unwrap_or(0),
+                    reached: Marker::position_in(&text).unwrap_or(0),
+                    topic_id: Marker::topic_id_in(&text),
                 });
             }
         }

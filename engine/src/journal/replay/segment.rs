@@ -2,13 +2,15 @@
 //!
 //! Invariant: no intact batch is replaced by another. Somebody may have let a broker start without the replay.
 
-use super::Loss;
 use super::found::Marked;
+use super::{Loss, Mode};
+use crate::directory::partition_files::read_topic_id;
 use crate::journal::format::Entry;
 use crate::open::leftover_files;
 use crate::open::recover_one_segment::has_legacy_crc;
 use crate::segment::file_name::{self, SegmentFileKind, SegmentFileStage};
 use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, SegmentScanError};
+use crate::verify::log_dir::is_same_topic;
 use crate::{SliceBatch, disk};
 use protocol::ids::{Offset, Position};
 use std::fs::{File, OpenOptions};
@@ -19,15 +21,25 @@ pub(super) enum Copied {
     All,
     UpToGap,
     UpToOtherRecords,
+    /// The marker is left from a topic that had this name.
+    NoneOfOtherTopic,
 }
 
 impl Marked {
     /// Adds the size of what it writes to `bytes`.
-    pub(super) fn copy(&self, entries: &[Entry<'_>], bytes: &mut u64) -> io::Result<Copied> {
+    pub(super) fn copy(
+        &self,
+        entries: &[Entry<'_>],
+        mode: Mode,
+        bytes: &mut u64,
+    ) -> io::Result<Copied> {
         let Some(end_offset) = end_of(entries) else {
             return Ok(Copied::All);
         };
-        let Some(file) = self.open_segment()? else {
+        if self.is_of_other_topic()? {
+            return Ok(Copied::NoneOfOtherTopic);
+        }
+        let Some(file) = self.open_segment(mode)? else {
             return Ok(Copied::UpToGap);
         };
         if self.has_next_segment_before(end_offset)? {
@@ -50,23 +62,41 @@ impl Marked {
             {
                 return Ok(Copied::UpToOtherRecords);
             }
-            // Also what the page cache has: its sync may have failed.
-            disk::write_at(&file, &batches, position)?;
+            if mode == Mode::Replay {
+                // Also what the page cache has: its sync may have failed.
+                disk::write_at(&file, &batches, position)?;
+            }
             *bytes += batches.len() as u64;
         }
         Ok(Copied::All)
     }
 
-    pub(super) fn loss(&self, state_of_journal: &str, entries: &[Entry<'_>]) -> io::Result<Loss> {
-        let end = match self.open_segment()? {
-            Some(file) => self.intact_end(&file)?.1,
-            None => self.marker.segment,
+    /// Only the completed segment shows the offsets.
+    pub(super) fn loss(
+        &self,
+        state_of_journal: &str,
+        entries: &[Entry<'_>],
+        mode: Mode,
+    ) -> io::Result<Loss> {
+        let cause = format!("the journal {} {state_of_journal}", self.marker.journal);
+        let mut loss = Loss::unknown(&self.directory, cause);
+        if mode == Mode::Replay {
+            let end = match self.open_segment(mode)? {
+                Some(file) => self.intact_end(&file)?.1,
+                None => self.marker.segment,
+            };
+            loss.offsets = Some(end..end_of(entries).unwrap_or(end));
+        }
+        Ok(loss)
+    }
+
+    fn is_of_other_topic(&self) -> io::Result<bool> {
+        let present = match read_topic_id(&self.directory) {
+            // Opening the log reports that.
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => None,
+            read => read?,
         };
-        Ok(Loss {
-            path: self.directory.clone(),
-            offsets: Some(end..end_of(entries).unwrap_or(end)),
-            cause: format!("the journal {} {state_of_journal}", self.marker.journal),
-        })
+        Ok((self.topic_id.zip(present)).is_some_and(|(own, present)| !is_same_topic(own, present)))
     }
 
     fn has_next_segment_before(&self, end: Offset) -> io::Result<bool> {
@@ -100,9 +130,12 @@ impl Marked {
         }
     }
 
-    fn open_segment(&self) -> io::Result<Option<File>> {
+    fn open_segment(&self, mode: Mode) -> io::Result<Option<File>> {
         let path = file_name::path(&self.directory, self.marker.segment, SegmentFileKind::Log);
-        match disk::open(OpenOptions::new().read(true).write(true), &path) {
+        match disk::open(
+            OpenOptions::new().read(true).write(mode == Mode::Replay),
+            &path,
+        ) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             opened => opened.map(Some),
         }

@@ -8,10 +8,10 @@ use crate::journal::format::JournalId;
 use crate::verify::{Partition, verify};
 use std::fs;
 
-const SEGMENT: &str = "00000000000000000000.log";
+pub(super) const SEGMENT: &str = "00000000000000000000.log";
 
 /// The segment has the offsets 0 and 1, and the journal 2 to 5.
-fn with_pending(topic: &str) -> (World, Shard) {
+pub(super) fn with_pending(topic: &str) -> (World, Shard) {
     let mut world = World::new();
     let mut shard = Shard::start(&mut world, &[topic]).unwrap();
     shard.turns(&mut world, 5).unwrap();
@@ -19,7 +19,7 @@ fn with_pending(topic: &str) -> (World, Shard) {
     (world, shard)
 }
 
-fn in_file(world: &World, topic: &str) -> usize {
+pub(super) fn in_file(world: &World, topic: &str) -> usize {
     let bytes = fs::read(world.path(topic).join(SEGMENT)).unwrap();
     BatchIter::new(&bytes).map_while(Result::ok).count()
 }
