@@ -7,7 +7,7 @@
 mod found;
 mod segment;
 
-pub(crate) use found::{has_journals, markers_in};
+pub(crate) use found::{has_journal, has_journals, markers_in};
 
 use super::format::{Contents, Entry};
 use crate::directory::meta_properties::{self, MetaProperties};

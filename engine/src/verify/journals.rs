@@ -1,12 +1,13 @@
 //! What the journals of log directories mean for a check: the losses that their replay would report.
 
-use super::layout::name_of;
+use super::layout::{name_of, refusal};
 use super::{Finding, Kind};
-use crate::TopicPartition;
 use crate::directory::meta_properties::MetaProperties;
 use crate::journal::Loss;
-use crate::journal::format::JournalId;
-use crate::journal::replay::preview;
+use crate::journal::format::Marker;
+use crate::journal::replay::{has_journal, has_journals, preview};
+use crate::{TopicPartition, disk};
+use protocol::ids::Uuid;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -14,8 +15,8 @@ use std::sync::OnceLock;
 /// The journals of the log directories that are checked together. A partition may have moved from one to another.
 #[derive(Debug, Default)]
 pub struct Journals {
-    /// Each with its identity.
-    directories: Vec<(PathBuf, MetaProperties)>,
+    /// Each with its `directory.id`.
+    directories: Vec<(PathBuf, Option<Uuid>)>,
     /// For each of them. The journals are read when a check first needs them.
     losses: OnceLock<Vec<io::Result<Vec<Loss>>>>,
 }
@@ -23,39 +24,55 @@ pub struct Journals {
 impl Journals {
     /// Leaves out the paths that are no log directories.
     pub fn in_all(paths: &[PathBuf]) -> Self {
-        let identify = |it: &PathBuf| Some((it.clone(), MetaProperties::read(it).ok()??));
+        let identify = |it: &PathBuf| {
+            let identity = MetaProperties::read(it).ok().flatten();
+            let is_log_dir = identity.is_some() || has_journals(it).unwrap_or(false);
+            is_log_dir.then(|| (it.clone(), identity.and_then(|it| it.directory_id)))
+        };
         Self {
             directories: paths.iter().filter_map(identify).collect(),
             losses: OnceLock::new(),
         }
     }
 
-    /// The losses whose partitions are not known.
-    pub(super) fn of_directory(&self, path: &Path) -> Vec<Finding> {
-        let all = self.directories.iter().zip(self.previews());
-        let own = all
-            .filter(|it| it.0.0 == path)
-            .flat_map(|it| it.1)
-            .flatten();
+    /// The losses whose partitions are not known, or why the journals of this directory could not be checked.
+    pub(super) fn of_directory(&self, path: &Path) -> io::Result<Vec<Finding>> {
         let is_unnamed = |it: &&Loss| {
             it.path == path || TopicPartition::from_directory_name(name_of(&it.path)).is_none()
         };
-        own.filter(is_unnamed).map(finding).collect()
+        match self
+            .directories
+            .iter()
+            .position(|it| it.0 == path)
+            .map(|at| &self.previews()[at])
+        {
+            Some(Ok(losses)) => Ok(losses
+                .iter()
+                .filter(is_unnamed)
+                .map(|it| finding(&it.path, &it.cause))
+                .collect()),
+            // A running node removes files.
+            Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => Err(refusal(
+                path,
+                &format!("its journals could not be checked: {error}"),
+            )),
+            _ => Ok(Vec::new()),
+        }
     }
 
-    /// For a partition of the log directory `directory` with a marker of `journal`.
-    pub(super) fn of_partition(
-        &self,
-        directory: &Path,
-        path: &Path,
-        journal: JournalId,
-    ) -> Finding {
-        let listed = directory.join(path.file_name().unwrap_or_default());
+    /// For a partition in the log directory `directory`.
+    pub(super) fn of_partition(&self, directory: &Path, path: &Path, marker: Marker) -> Finding {
+        let (listed, journal) = (directory.join(name_of(path)), marker.journal);
         if let Some(loss) = self.losses().find(|it| it.path == listed) {
-            return Finding {
-                file: path.to_owned(),
-                ..finding(loss)
-            };
+            return finding(path, &loss.cause);
+        }
+        // This needs no preview, which a running node or an error may have prevented. A node removes the marker first.
+        let lacks = |it: &(PathBuf, _)| matches!(has_journal(&it.0, journal), Ok(false));
+        if !self.directories.is_empty()
+            && self.directories.iter().all(lacks)
+            && disk::exists(&path.join(marker.to_string())).unwrap_or(false)
+        {
+            return finding(path, &format!("the journal {journal} is missing"));
         }
         let state = match self.previews().iter().find_map(|it| it.as_ref().err()) {
             Some(error) => format!(", which could not be checked: {error}"),
@@ -71,11 +88,9 @@ impl Journals {
 
     fn previews(&self) -> &[io::Result<Vec<Loss>>] {
         self.losses.get_or_init(|| {
-            let of = |(path, own): &(PathBuf, MetaProperties)| {
+            let of = |(path, own): &(PathBuf, Option<Uuid>)| {
                 // A backup must have its own journals.
-                let is_other = |it: &&(_, MetaProperties)| {
-                    own.directory_id.is_none() || it.1.directory_id != own.directory_id
-                };
+                let is_other = |it: &&(_, Option<Uuid>)| own.is_none() || it.1 != *own;
                 let others = self.directories.iter().filter(is_other);
                 preview(path, &Vec::from_iter(others.map(|it| it.0.clone())))
             };
@@ -84,10 +99,9 @@ impl Journals {
     }
 }
 
-fn finding(loss: &Loss) -> Finding {
+fn finding(path: &Path, cause: &str) -> Finding {
     let cause = format!(
-        "{}, so acknowledged records may be lost. Run `chiplog segments replay` with all log directories of the node before a repair",
-        loss.cause
+        "{cause}, so acknowledged records may be lost. Run `chiplog segments replay` with all log directories of the node before a repair"
     );
-    Finding::new(Kind::Missing, loss.path.clone(), cause)
+    Finding::new(Kind::Missing, path.to_owned(), cause)
 }

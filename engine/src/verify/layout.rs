@@ -106,7 +106,7 @@ impl Selection {
             });
         }
         let log_dir = Arc::new(LogDir::read(path, journals)?);
-        let partitions: Vec<_> = partitions_in(path)?
+        let mut partitions: Vec<_> = partitions_in(path)?
             .iter()
             .map(|it| Partition::read(it, log_dir.clone()))
             .filter(|it| {
@@ -114,13 +114,17 @@ impl Selection {
                     .is_err_and(|it| it.kind() == io::ErrorKind::NotFound)
             })
             .collect();
+        let of_journals = log_dir.journals.of_directory(path).unwrap_or_else(|error| {
+            partitions.push(Err(error));
+            Vec::new()
+        });
         match log_dir.is_formatted || !partitions.is_empty() {
             true => Ok(Self {
                 partitions,
                 findings: [
                     log_dir.findings.clone(),
                     log_dir.absent_partitions()?,
-                    log_dir.journals.of_directory(path),
+                    of_journals,
                 ]
                 .concat(),
             }),
@@ -152,12 +156,8 @@ impl Partition {
 
     /// Says that its last records may be only in a journal, or why a replay would not add them.
     pub fn journal_finding(&self) -> Option<Finding> {
-        let (log_dir, journal) = (&self.log_dir, self.marker?.journal);
-        Some(
-            log_dir
-                .journals
-                .of_partition(&log_dir.path, &self.path, journal),
-        )
+        let LogDir { journals, path, .. } = &*self.log_dir;
+        Some(journals.of_partition(path, &self.path, self.marker?))
     }
 
     /// The size of its segments.

@@ -69,6 +69,11 @@ pub(crate) fn has_journals(directory: &Path) -> io::Result<bool> {
     Ok(journals_in(directory)?.iter().any(|it| !it.is_kept))
 }
 
+/// Whether it has this journal, perhaps from an earlier replay.
+pub(crate) fn has_journal(directory: &Path, id: JournalId) -> io::Result<bool> {
+    Ok(journals_in(directory)?.iter().any(|it| it.id == id))
+}
+
 pub(super) fn journals_in(directory: &Path) -> io::Result<Vec<JournalFile>> {
     let journal = |path: PathBuf| {
         let kept = name_of(&path).strip_suffix(KEPT);

@@ -28,13 +28,11 @@ fn assert_both_report(cause: &str, act: impl FnOnce(&World, &Shard)) -> usize {
     let (mut world, shard) = with_pending("large");
     world.directory = None;
     act(&world, &shard);
-    let before = in_file(&world, "large");
     let found = damage(&[&world]);
     assert!(
         matches!(&found[..], [it] if it.contains(cause)),
         "{found:?}"
     );
-    assert_eq!(in_file(&world, "large"), before);
     let losses = replay_offline(world.root.path(), &[], &mut |_| {})
         .unwrap()
         .losses;
@@ -48,6 +46,46 @@ fn assert_both_report(cause: &str, act: impl FnOnce(&World, &Shard)) -> usize {
 fn remove_marker(world: &World, shard: &Shard) {
     let marker = shard.logs[0].journaling.attachment().unwrap().marker;
     fs::remove_file(world.path("large").join(marker.to_string())).unwrap();
+}
+
+#[test]
+fn verify_changes_neither_the_segment_nor_the_journal() {
+    let (world, shard) = with_pending("large");
+    let files = || {
+        [shard.journal_file(), world.path("large").join(SEGMENT)].map(|it| fs::read(it).unwrap())
+    };
+    let before = files();
+    assert_eq!(damage(&[&world]), [""; 0]);
+    assert!(files() == before);
+}
+
+#[test]
+fn an_unreadable_journal_is_an_error_and_hides_no_missing_one() {
+    let world = &mut World::new();
+    let mut shard = Shard::start(world, &["large", "synced"]).unwrap();
+    shard.turns(world, 3).unwrap();
+    let paths = Vec::from_iter(
+        shard
+            .journals
+            .iter()
+            .map(|it| shard.logs[0].health.journals.path(it.id)),
+    );
+    paths.iter().for_each(|it| fs::remove_file(it).unwrap());
+    fs::create_dir(&paths[1]).unwrap();
+    let checked = Selection::of(world.root.path())
+        .unwrap()
+        .partitions
+        .into_iter();
+    let is_sound = checked.map(|it| Some(verify(&it.ok()?, &mut drop).unwrap().is_sound()));
+    assert_eq!(Vec::from_iter(is_sound), [Some(false), Some(true), None]);
+}
+
+#[test]
+fn a_damaged_journal_is_reported_without_meta_properties() {
+    assert_both_report("is damaged", |world, shard| {
+        fs::remove_file(world.root.path().join("meta.properties")).unwrap();
+        flip(&shard.journal_file(), 100);
+    });
 }
 
 #[test]
