@@ -2,11 +2,11 @@
 
 use super::layout::{name_of, refusal};
 use super::{Finding, Kind};
+use crate::TopicPartition;
 use crate::directory::meta_properties::MetaProperties;
 use crate::journal::Loss;
 use crate::journal::format::Marker;
-use crate::journal::replay::{has_journal, has_journals, preview};
-use crate::{TopicPartition, disk};
+use crate::journal::replay::{has_journal, has_journals, markers_in, preview};
 use protocol::ids::Uuid;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -70,7 +70,7 @@ impl Journals {
         let lacks = |it: &(PathBuf, _)| matches!(has_journal(&it.0, journal), Ok(false));
         if !self.directories.is_empty()
             && self.directories.iter().all(lacks)
-            && disk::exists(&path.join(marker.to_string())).unwrap_or(false)
+            && markers_in(path).is_ok_and(|it| it.contains(&marker))
         {
             return finding(path, &format!("the journal {journal} is missing"));
         }
