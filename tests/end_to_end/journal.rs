@@ -1,5 +1,7 @@
 //! Shows: what a journal has acknowledged survives kills, power losses and full disks, and no other broker starts without it.
 
+mod coordinators;
+
 use std::fs;
 use std::path::Path;
 
@@ -9,10 +11,11 @@ use chiplog_tests::fetched::{Isolation, fetch_partition};
 use chiplog_tests::journal_load::{Load, PARTITIONS, TOPIC, journal_files};
 use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::{KafkaRelease, Node, Setup, Target};
-use chiplog_tests::raw::{set_broker_default, try_end_offset};
+use chiplog_tests::raw::{batch, produce_to, set_broker_default, try_end_offset};
 use chiplog_tests::state::{SOON, reach};
 use test_rng::Rng;
 
+const KAFKA_STORAGE_ERROR: i16 = 56;
 const DISK_BYTES: u64 = 2 << 30;
 /// Segments roll during most loads.
 const WRITTEN: &[(&str, &str)] = &[("segment.bytes", "1500000")];
@@ -105,6 +108,8 @@ fn a_full_disk_gets_the_acknowledged_records() {
     let load = Load::start(&node, &directory);
     let _ballast = Ballast::fill_completely(&node, &directory);
     let acknowledged = load.stop();
+    let refused = produce_to(&mut node.connect(), TOPIC, &batch(&[b"new"]));
+    assert_eq!(refused.unwrap().0, KAFKA_STORAGE_ERROR);
     reach("no journal", SOON, || {
         journal_files(&directory).is_empty().then_some(())
     });
@@ -138,6 +143,60 @@ fn acknowledged_records_are_read_while_their_disk_is_frozen() {
     }
     drop(frozen);
     assert_eq!(load.stop().count_lost(&node), 0);
+}
+
+#[test]
+fn a_frozen_disk_stalls_no_journal_of_another() {
+    const STALLED: &str = "stalled";
+    let Some(mut disk) = LoopDisk::mount_of("ext4", DISK_BYTES) else {
+        return;
+    };
+    let (frozen, other) = (disk.log_directory(), disk.other_log_directory());
+    let one_disk = setup().set("log.dirs", other.to_str().unwrap());
+    let mut node = start(one_disk.set("num.shards", "1"), WRITTEN);
+    assert!(node.stop().success());
+    // The new directory has fewer partitions, and so gets all new ones.
+    let both = format!("{},{}", other.display(), frozen.display());
+    node.start_again_with("log.dirs", &both);
+    node.create_topic(STALLED, PARTITIONS);
+    let stalled = Load::start_on(STALLED, &node, &frozen);
+    let running = Load::start(&node, &other);
+    let freeze = disk.freeze();
+    // More than a journal holds.
+    running.wait_for_requests(1200);
+    drop(freeze);
+    for acknowledged in [stalled, running].map(Load::stop) {
+        assert_eq!(acknowledged.count_lost(&node), 0);
+    }
+}
+
+#[test]
+fn tools_name_a_journal_until_its_replay() {
+    let mut node = start(setup(), &[]);
+    let directory = node.log_directory();
+    let partition = directory.join(format!("{TOPIC}-0"));
+    let segment = partition.join("00000000000000000000.log");
+    let [all, partition, segment] =
+        [&directory, &partition, &segment].map(|it| it.to_str().unwrap());
+    let name_a_journal = |commands: &[&[&str]]| {
+        Vec::from_iter(commands.iter().map(|command| {
+            let run = chiplog(command);
+            let errors = run.errors.clone();
+            (run.succeeded() + &errors).contains("`chiplog segments replay`")
+        }))
+    };
+    let commands: [&[&str]; 3] = [
+        &["segments", "verify", all],
+        &["segments", "compare", partition, partition],
+        &["dump-log", "--files", segment],
+    ];
+    let load = Load::start(&node, &directory);
+    assert_eq!(name_a_journal(&commands[..1]), [true]);
+    node.kill();
+    load.stop();
+    assert_eq!(name_a_journal(&commands), [true; 3]);
+    chiplog(&["segments", "replay", all]).succeeded();
+    assert_eq!(name_a_journal(&commands), [false; 3]);
 }
 
 mod long {

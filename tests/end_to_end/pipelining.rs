@@ -9,8 +9,9 @@ use chiplog_tests::raw::{
 };
 use chiplog_tests::state::{SOON, reach};
 
-const OFFSET_COMMIT: i16 = 8;
+pub const OFFSET_COMMIT: i16 = 8;
 const OFFSET_FETCH: i16 = 9;
+const DELETE_RECORDS: i16 = 21;
 const DELETE_GROUPS: i16 = 42;
 const DESCRIBE_CLIENT_QUOTAS: i16 = 48;
 const ALTER_CLIENT_QUOTAS: i16 = 49;
@@ -18,21 +19,21 @@ const DESCRIBE_USER_SCRAM_CREDENTIALS: i16 = 50;
 const ALTER_USER_SCRAM_CREDENTIALS: i16 = 51;
 
 /// Creates an OffsetCommit of version 3 for a group without members.
-fn commit(group: &str, topic: &str, offset: i64) -> Body {
+pub fn commit(group: &str, topic: &str, offset: i64) -> Body {
     let head = Body::new().string(group).i32(-1).string("").i64(-1);
     let one = head.i32(1).string(topic).i32(1).i32(0);
     one.i64(offset).string("")
 }
 
 /// Creates an OffsetFetch of version 3 for partition 0.
-fn fetch(group: &str, topic: &str) -> Body {
+pub fn fetch(group: &str, topic: &str) -> Body {
     let head = Body::new().string(group).i32(1).string(topic);
     head.i32(1).i32(0)
 }
 
 /// Sends a change and an OffsetFetch without waiting in between. Returns the fetched offset, or
 /// `None` while the coordinator is not available.
-fn offset_after(
+pub fn offset_after(
     client: &mut Connection,
     change: (i16, i16, &Body),
     fetch: &Body,
@@ -205,6 +206,27 @@ fn pipelined_reads_see_produced_records() -> io::Result<()> {
             let read = bytes_read(client.receive_response(sent[3])?);
             assert_eq!(read, records.len(), "the record that was just produced");
         }
+    }
+    Ok(())
+}
+
+#[test]
+fn no_request_is_served_after_one_that_closes_the_connection() -> io::Result<()> {
+    let node = Node::start();
+    let topics = ["first", "second", "third"];
+    for topic in topics {
+        node.create_topic_with(topic, 1, &[("max.message.bytes", "500")]);
+        let mut client = node.connect();
+        client.ask(PRODUCE, 7, &produce(topic, 1, &batch(&[b"value"])));
+        let delete = Body::new().i32(1).string(topic).i32(1).i32(0).i64(1);
+        client.send_together(&[
+            (PRODUCE, 7, &produce(topic, 0, &batch(&[&[7; 1000]]))),
+            (DELETE_RECORDS, 1, &delete.i32(30_000)),
+        ])?;
+        assert!(client.is_closed_by_node());
+    }
+    for topic in topics {
+        assert!(bytes_read(node.connect().ask(FETCH, 4, &read_at(topic, 0))) > 0);
     }
     Ok(())
 }

@@ -28,6 +28,7 @@ pub struct Load {
 /// What it has sent, and how much of that was acknowledged.
 #[derive(Default)]
 pub struct Acknowledged {
+    topic: &'static str,
     /// Each partition gets the same batch at an offset.
     sent: Vec<Vec<u8>>,
     ends: [usize; PARTITIONS as usize],
@@ -36,6 +37,11 @@ pub struct Acknowledged {
 impl Load {
     /// Returns when all partitions of the empty topic in `directory` write through journals.
     pub fn start(node: &Node, directory: &Path) -> Load {
+        Load::start_on(TOPIC, node, directory)
+    }
+
+    /// The same for another topic than [`TOPIC`].
+    pub fn start_on(topic: &'static str, node: &Node, directory: &Path) -> Load {
         let (requests, is_stopped) = (
             Arc::new(AtomicUsize::new(0)),
             Arc::new(AtomicBool::new(false)),
@@ -45,7 +51,10 @@ impl Load {
             requests: requests.clone(),
             is_stopped: is_stopped.clone(),
             thread: thread::spawn(move || {
-                let mut all = Acknowledged::default();
+                let mut all = Acknowledged {
+                    topic,
+                    ..Acknowledged::default()
+                };
                 while !is_stopped.load(SeqCst) && all.send(&mut client, process) {
                     requests.fetch_add(1, SeqCst);
                 }
@@ -53,7 +62,7 @@ impl Load {
             }),
         };
         for partition in 0..PARTITIONS {
-            let log = directory.join(format!("{TOPIC}-{partition}"));
+            let log = directory.join(format!("{topic}-{partition}"));
             reach("a journal's marker", SOON, || journal_files(&log).pop());
         }
         load.wait_for_requests(20);
@@ -93,7 +102,7 @@ impl Acknowledged {
                 let isolation = Isolation::ReadUncommitted;
                 Some(fetch_partition(
                     client,
-                    (TOPIC, partition),
+                    (self.topic, partition),
                     offset as i64,
                     isolation,
                     1 << 20,
@@ -127,7 +136,7 @@ impl Acknowledged {
             .i16(-1)
             .i32(30_000)
             .i32(1)
-            .string(TOPIC)
+            .string(self.topic)
             .i32(PARTITIONS);
         let body = (0..PARTITIONS).fold(head, |body, it| body.i32(it).bytes(&records));
         self.sent.push(records);
@@ -136,7 +145,7 @@ impl Acknowledged {
         };
         assert_eq!(
             (response.i32(), response.string().as_deref()),
-            (1, Some(TOPIC))
+            (1, Some(self.topic))
         );
         for _ in 0..response.i32() {
             let (partition, error, stored_at, _time) = (

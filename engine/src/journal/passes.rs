@@ -31,6 +31,16 @@ pub(crate) struct Pace {
 impl Pace {
     /// The least number of steps of a pass that takes all its time. Each step wakes a thread.
     const STEPS: u32 = 16;
+
+    /// The share of its segments that a pass is to have visited after `time`, in which the journal has grown by `bytes`.
+    fn share(self, time: Duration, bytes: u64, has_grown_in_step: bool) -> f64 {
+        let share = (time.div_duration_f64(self.time)).max(bytes as f64 / self.bytes as f64);
+        // When the writes pause, nothing is gained by waiting.
+        match !has_grown_in_step && share * f64::from(Self::STEPS) >= 1.0 {
+            true => 1.0,
+            false => share.min(1.0),
+        }
+    }
 }
 
 impl Journal {
@@ -67,15 +77,9 @@ impl Journal {
         while visited < all.len() {
             first_of(timer::sleep(pace.time / Pace::STEPS), self.progress.wait()).await;
             let position = self.position.get();
-            let by_time = (timer::read_clock() - began).div_duration_f64(pace.time);
-            let share = by_time.max((position - start) as f64 / pace.bytes as f64);
-            // When the writes pause, nothing is gained by waiting.
-            let is_quiet = std::mem::replace(&mut seen, position) == position
-                && share * f64::from(Pace::STEPS) >= 1.0;
-            let due = match is_quiet {
-                true => all.len(),
-                false => all.len().min((all.len() as f64 * share) as usize),
-            };
+            let has_grown = std::mem::replace(&mut seen, position) != position;
+            let share = pace.share(timer::read_clock() - began, position - start, has_grown);
+            let due = (all.len() as f64 * share) as usize;
             self.store(&all[visited..due], durability).await?;
             visited = due;
         }
@@ -167,5 +171,34 @@ impl Journal {
         let (health, id) = (self.health.clone(), self.id);
         let remove = move || essential(|| health.journals.remove(id));
         disk::offload(self.disk(), DiskCallKind::Sync, remove).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PACE: Pace = Pace {
+        time: Duration::from_millis(800),
+        bytes: 1000,
+    };
+
+    #[test]
+    fn a_pass_is_spread_over_its_time_or_its_bytes() {
+        let share = |ms, bytes| PACE.share(Duration::from_millis(ms), bytes, true);
+        assert_eq!(
+            [0, 200, 400, 900].map(|ms| share(ms, 0)),
+            [0.0, 0.25, 0.5, 1.0]
+        );
+        assert_eq!(
+            [10, 750, 2000].map(|bytes| share(200, bytes)),
+            [0.25, 0.75, 1.0]
+        );
+    }
+
+    #[test]
+    fn a_pass_ends_after_a_step_without_writes() {
+        let share = |ms| PACE.share(Duration::from_millis(ms), 0, false);
+        assert_eq!([25, 50].map(share), [1.0 / 32.0, 1.0]);
     }
 }

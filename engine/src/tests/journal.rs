@@ -3,6 +3,7 @@
 mod cases;
 mod large_records;
 mod random;
+mod sample;
 mod verify;
 
 use super::world::{Stop, World, keyed};

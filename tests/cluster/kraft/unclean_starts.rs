@@ -99,6 +99,11 @@ fn a_replica_that_has_lost_its_journal_is_compared_before_it_leads() {
     cluster.wait_until_settled();
     let directory = cluster[1].log_directory();
     let load = Load::start(&cluster[1], &directory);
+    let of_follower = cluster.log(2, &format!("{TOPIC}-0"));
+    reach("the follower uses a journal", SOON, || {
+        journal_files(&of_follower).pop()
+    });
+    load.wait_for_requests(5);
     cluster.stop_all_by(Signal::KILL);
     let acknowledged = load.stop();
     for journal in journal_files(&directory) {
@@ -108,6 +113,7 @@ fn a_replica_that_has_lost_its_journal_is_compared_before_it_leads() {
     cluster[1].wait_for_line(&["lost here"]);
     cluster.quorum()[CONTROLLER].wait_for_line(&["no leader: waiting for broker 2 "]);
     cluster[2].start_again();
+    cluster[2].wait_for_line(&["bytes of batches"]);
     cluster[3].start_again();
     cluster.wait_until_settled();
     reach("all records are committed", SOON, || {

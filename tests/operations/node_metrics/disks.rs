@@ -3,6 +3,7 @@
 use std::fs;
 use std::os::unix::fs::FileExt;
 
+use chiplog_tests::journal_load::{Load, PARTITIONS, TOPIC};
 use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::{Disk, Node, Setup, Target};
 use chiplog_tests::raw::{self, PRODUCE, batch, produce_to};
@@ -40,6 +41,27 @@ fn the_space_is_that_of_the_file_system() {
     // The metadata log takes some.
     let free = page.sum("chiplog_log_directory_free_bytes", &[]);
     assert!(0.0 < free && free < BYTES as f64, "{free}");
+}
+
+#[test]
+fn a_journal_is_counted_while_it_is_used() {
+    let node = standalone(&[("num.shards", "1")]);
+    node.create_topic(TOPIC, PARTITIONS);
+    let figures = || {
+        let page = MetricsPage::of(&node);
+        ["size_bytes", "used_bytes", "pending_bytes", "entries_total"]
+            .map(|it| page.sum(&format!("chiplog_journal_{it}"), &[]) as u64)
+    };
+    assert_eq!(figures(), [0; 4]);
+    let load = Load::start(&node, &node.log_directory());
+    let [size, used, pending, entries] = reach("pending bytes", SOON, || {
+        Some(figures()).filter(|it| !it.contains(&0))
+    });
+    assert!(size == 32 << 20 && used < size && pending < size);
+    load.stop();
+    reach("the segments have all batches", SOON, || {
+        matches!(figures(), [kept, 0, 0, more] if kept == size && more >= entries).then_some(())
+    });
 }
 
 #[test]

@@ -4,7 +4,6 @@ use super::*;
 use crate::ListOffsetsQuery;
 use crate::directory::{LogDirectory, LogDirectoryError};
 use crate::disk::fault::{self, InjectedDiskCallFault};
-use crate::journal::format::JournalId;
 use crate::verify::{Partition, verify};
 use std::fs;
 
@@ -394,29 +393,4 @@ fn a_journal_of_a_later_release_is_refused() {
         error.contains("with version 2") && shard.journal_file().exists(),
         "{error}"
     );
-}
-
-/// The sample is a directory after a kill, with a journal of each kind. It must never be written again.
-#[test]
-fn the_sample_of_journal_1_is_replayed() {
-    let (mut world, sample) = (
-        World::new(),
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/journal_1/."),
-    );
-    let copied = std::process::Command::new("cp")
-        .arg("-r")
-        .args([&sample, world.root.path()])
-        .status();
-    assert!(copied.unwrap().success());
-    assert_eq!(["synced", "large"].map(|it| in_file(&world, it)), [6, 2]);
-    world.open().unwrap();
-    assert_eq!(
-        Vec::from_iter(world.load().unwrap().iter().map(|it| offsets(it).len())),
-        [10, 10]
-    );
-    assert!(!MetaProperties::has_journal_mark(world.root.path()).unwrap());
-    let mut names = fs::read_dir(world.root.path())
-        .unwrap()
-        .map(|it| it.unwrap().file_name());
-    assert!(names.all(|it| JournalId::parse(it.to_str().unwrap()).is_none()));
 }

@@ -3,16 +3,36 @@
 use super::*;
 use crate::append::copies::CHUNK_BYTES;
 use crate::config::MessageTimestampType;
+use crate::journal::writer::BATCHES_BYTES_MAX;
 
 /// Between two stored batches are a duplicate and one that is rejected.
-fn appends(round: i32) -> [AppendRequest; 4] {
+fn mixed(round: i32) -> [AppendRequest; 4] {
     let records = 100 + 150 * (round as usize % 4);
     let first = idempotent(round.into(), 0, 0, records);
     let out_of_order = idempotent(round.into(), 0, 5000, 3);
     [first.clone(), first, out_of_order, batch(records, 7)].map(of_client)
 }
 
-fn assert_equal_to_a_plain_log(config: LogConfig) {
+/// The largest entry, which fills a copy.
+fn largest(_round: i32) -> [AppendRequest; 1] {
+    let of = |value_bytes| {
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        builder.append(&NewRecord {
+            value: Some(&vec![7; value_bytes]),
+            ..NewRecord::default()
+        });
+        Bytes::from(builder.finish())
+    };
+    let overhead = of(BATCHES_BYTES_MAX).len() - BATCHES_BYTES_MAX;
+    let batch = of(BATCHES_BYTES_MAX - overhead);
+    assert_eq!(batch.len(), BATCHES_BYTES_MAX);
+    [of_client(batch)]
+}
+
+fn assert_equal_to_a_plain_log<const N: usize>(
+    config: LogConfig,
+    appends: fn(i32) -> [AppendRequest; N],
+) {
     let (place, mut world) = (TestLog::new(config.clone()), World::new());
     let mut plain = place.open(Shutdown::Closed);
     let mut shard = Shard::start(&mut world, &["synced", "written", "large"]).unwrap();
@@ -24,7 +44,7 @@ fn assert_equal_to_a_plain_log(config: LogConfig) {
     let limits = Limits::of(durability);
     let created = health.journals.create(durability, limits).unwrap();
     let journal = Rc::new(Journal::new(created, durability, limits, health));
-    let mut largest = 0;
+    let mut record_bytes = 0;
     for round in 0..12 {
         let (before, from) = (plain.size_bytes(), plain.log_end_offset());
         append_all(&mut plain, appends(round));
@@ -52,9 +72,9 @@ fn assert_equal_to_a_plain_log(config: LogConfig) {
                 "round {round}"
             );
         }
-        largest = largest.max((plain.size_bytes() - before) * logs.len() as u64);
+        record_bytes = record_bytes.max((plain.size_bytes() - before) * logs.len() as u64);
     }
-    assert!(largest > CHUNK_BYTES as u64);
+    assert!(record_bytes > CHUNK_BYTES as u64);
     drop((shard, journal));
     world.open().unwrap();
     for log in world.load().unwrap() {
@@ -65,14 +85,20 @@ fn assert_equal_to_a_plain_log(config: LogConfig) {
 
 #[test]
 fn readers_and_the_replay_get_the_batches_of_a_written_journal() {
-    assert_equal_to_a_plain_log(LogConfig::default());
+    assert_equal_to_a_plain_log(LogConfig::default(), mixed);
+}
+
+#[test]
+fn readers_and_the_replay_get_entries_of_the_largest_size() {
+    assert_equal_to_a_plain_log(LogConfig::default(), largest);
 }
 
 #[test]
 fn readers_and_the_replay_get_the_batches_of_a_synced_journal() {
-    assert_equal_to_a_plain_log(LogConfig {
+    let config = LogConfig {
         flush_records: 1,
         timestamp_type: MessageTimestampType::LogAppendTime,
         ..LogConfig::default()
-    });
+    };
+    assert_equal_to_a_plain_log(config, mixed);
 }

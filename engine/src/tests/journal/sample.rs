@@ -1,0 +1,42 @@
+//! The sample of journal 1: a directory after a kill, with a journal of each kind. It must never be written again.
+//!
+//! Only the marker of `large-0` has the optional lines.
+
+use super::cases::in_file;
+use super::*;
+use crate::directory::partition_files::write_topic_id;
+use crate::journal::format::JournalId;
+use protocol::ids::Uuid;
+use std::fs;
+
+fn copy_of_sample() -> World {
+    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/journal_1/.");
+    let (world, mut copy) = (World::new(), std::process::Command::new("cp"));
+    let copied = copy.arg("-r").args([&sample, world.root.path()]).status();
+    assert!(copied.unwrap().success());
+    world
+}
+
+#[test]
+fn it_is_replayed() {
+    let mut world = copy_of_sample();
+    assert_eq!(["synced", "large"].map(|it| in_file(&world, it)), [6, 2]);
+    world.open().unwrap();
+    assert_eq!(
+        Vec::from_iter(world.load().unwrap().iter().map(|it| offsets(it).len())),
+        [10, 10]
+    );
+    assert!(!MetaProperties::has_journal_mark(world.root.path()).unwrap());
+    let mut names = fs::read_dir(world.root.path())
+        .unwrap()
+        .map(|it| it.unwrap().file_name());
+    assert!(names.all(|it| JournalId::parse(it.to_str().unwrap()).is_none()));
+}
+
+#[test]
+fn the_topic_id_in_its_marker_is_read() {
+    let world = copy_of_sample();
+    write_topic_id(&world.path("large"), Uuid([0xee; 16])).unwrap();
+    replay_offline(world.root.path(), &[], &mut |_| {}).unwrap();
+    assert_eq!(["synced", "large"].map(|it| in_file(&world, it)), [10, 2]);
+}
