@@ -6,7 +6,7 @@
 //! - A write: `shard` chooses the journal, `append/route` decides for the log, and `writer` writes one record (`format`).
 //! - Behind the writes: `passes` moves pending bytes into the segments, so that the journal's space can be used again.
 //! - `attachment` ties an active segment to a journal, and has its pending bytes.
-//! - `files` creates and removes journals, and `replay` applies those that a crash has left.
+//! - `files` creates and removes journals, `removed` lists them afterwards, and `replay` applies those that a crash has left.
 //!
 //! Invariants: an entry is replayed only while its marker is in the partition's directory; a segment with a marker is only
 //! appended to; a marker is removed only when its segment has all of its entries; a journal outlives its markers.
@@ -15,6 +15,7 @@ pub(crate) mod attachment;
 pub(crate) mod files;
 pub(crate) mod format;
 pub(crate) mod passes;
+mod removed;
 pub(crate) mod replay;
 pub(crate) mod shard;
 pub(crate) mod writer;

@@ -128,11 +128,11 @@ impl Attachment {
             {
                 Ok(())
             }
-            marker => disk::write_at(
-                &marker?,
-                Marker::text(self.topic_id, position).as_bytes(),
-                0,
-            ),
+            marker => {
+                let (marker, text) = (marker?, Marker::text(self.topic_id, position));
+                disk::write_at(&marker, text.as_bytes(), 0)?;
+                disk::set_length(&marker, text.len() as u64)
+            }
         }
     }
 

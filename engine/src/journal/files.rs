@@ -5,7 +5,7 @@
 //! the last one is removed. So a mark without a file shows that somebody has deleted it.
 
 use super::format::{HEADER_BYTES, Header, JournalId, RELEASED};
-use super::{Durability, Limits};
+use super::{Durability, Limits, removed};
 use crate::append::zeroes::ZEROES;
 use crate::directory::meta_properties::MetaProperties;
 use crate::directory::space::DiskSpace;
@@ -148,7 +148,9 @@ impl DirectoryJournals {
     /// Its markers must be gone.
     pub(crate) fn remove(&self, id: JournalId) -> io::Result<()> {
         let mut existing = self.existing.lock().expect("lock poisoned");
-        existing.remove(&id);
+        if existing.remove(&id) {
+            removed::add(self.directory(), &[id])?;
+        }
         if existing.is_empty() {
             MetaProperties::unmark_journal(self.directory())?;
         }

@@ -18,6 +18,8 @@ const ALIGNMENT_MIN: usize = 8;
 /// The starts of a marker's last two lines.
 const TOPIC_ID: &str = "topic_id=";
 const REACHED: &str = "position=";
+/// The number of a marker's sizes. A prime, since positions are aligned.
+const SIZES: u64 = 101;
 
 /// A random number. Each record begins with it, so no client can send bytes that look like a record.
 /// It prints as the name of the journal's file.
@@ -95,13 +97,15 @@ impl Marker {
         (marker.to_string() == name).then_some(marker)
     }
 
-    /// The content of a marker whose journal has reached this position.
+    /// The content of a marker whose journal has reached this position. Its size varies with that, because some copies skip
+    /// files of the same size, as a journal is. The marker then shows that the journal is old.
     pub(crate) fn text(topic_id: Option<Uuid>, position: u64) -> String {
         let topic = topic_id.map_or_else(String::new, |id| format!("{TOPIC_ID}{id}\n"));
+        let digits = 20 + (position % SIZES) as usize;
         format!(
             "The last records of this partition may be only in a journal of its log directory.\n\
              Do not delete this file. A start of the node, or `chiplog segments replay`, completes the segment.\n\
-             {topic}{REACHED}{position:020}\n"
+             {topic}{REACHED}{position:0digits$}\n"
         )
     }
 
@@ -111,7 +115,8 @@ impl Marker {
     }
 
     pub(crate) fn position_in(text: &str) -> Option<u64> {
-        text.lines().last()?.strip_prefix(REACHED)?.parse().ok()
+        text.lines()
+            .find_map(|it| it.strip_prefix(REACHED)?.parse().ok())
     }
 }
 

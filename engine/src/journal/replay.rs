@@ -10,6 +10,7 @@ mod segment;
 pub(crate) use found::{has_journal, has_journals, markers_in};
 
 use super::format::{Contents, Entry};
+use super::removed;
 use crate::directory::meta_properties::{self, MetaProperties};
 use crate::directory::partition_files::INCOMPLETE;
 use crate::directory::{CLEAN_SHUTDOWN, RECOVERY_POINTS, checkpoint};
@@ -19,7 +20,7 @@ use crate::segment::file_name::SegmentFileName;
 use crate::verify::Offsets;
 use crate::verify::layout::{name_of, refusal};
 use crate::{TopicPartition, disk};
-use found::{JournalFile, Marked, journals_in, marked_for};
+use found::{JournalFile, Marked, journals_in, logs_in, marked_for, unmarked_ending_at};
 use protocol::checksum::crc32c;
 use protocol::ids::Offset;
 use segment::Copied;
@@ -39,7 +40,11 @@ pub struct Replayed {
     pub bytes: u64,
     /// What a damaged or missing file has cost.
     pub losses: Vec<Loss>,
+    /// The number of journals that only an earlier copy of the directory had.
+    needless: usize,
     must_sync: bool,
+    /// The logs that a loss without a partition may have hit.
+    suspected: Vec<PathBuf>,
     /// The journals with batches that no segment has got.
     kept: Vec<PathBuf>,
 }
@@ -103,8 +108,9 @@ pub fn replay_offline(
     let access = disk::metadata(directory)?;
     let is_changed = !replayed
         .as_ref()
-        .is_ok_and(|it| it.journals + it.losses.len() == 0);
-    for file in [meta_properties::FILE, RECOVERY_POINTS].map(|it| directory.join(it)) {
+        .is_ok_and(|it| it.journals + it.needless + it.losses.len() == 0);
+    for file in [meta_properties::FILE, RECOVERY_POINTS, removed::FILE].map(|it| directory.join(it))
+    {
         if is_changed && disk::exists(&file)? {
             disk::copy_access(&access, &file)?;
         }
@@ -180,12 +186,19 @@ fn replay(
     if replayed.must_sync {
         sync_segments(directory, &marked)?;
     }
+    for log in &replayed.suspected {
+        atomic_file::replace(&log.join(INCOMPLETE), &[])?;
+    }
     for it in &marked {
         let marker = it.directory.join(it.marker.to_string());
         match replayed.losses.iter().any(|loss| loss.path == it.directory) {
             true => disk::rename(&marker, &it.directory.join(INCOMPLETE))?,
             false => atomic_file::remove(&marker)?,
         }
+    }
+    if replayed.losses.is_empty() && replayed.journals > 0 {
+        let whole = journals.iter().filter(|it| !it.is_kept);
+        removed::add(directory, &Vec::from_iter(whole.map(|it| it.id)))?;
     }
     MetaProperties::unmark_journal(directory)?;
     let is_kept_now = |it: &JournalFile| replayed.kept.contains(&it.path);
@@ -210,23 +223,30 @@ impl Replayed {
         mode: Mode,
     ) -> io::Result<Self> {
         let mut replayed = Self::default();
+        let has_mark = MetaProperties::has_journal_mark(directory)?;
+        // With the mark, the list may be the newer of the two copies.
+        let removed = match has_mark {
+            true => Vec::new(),
+            false => removed::read(directory)?,
+        };
         for journal in journals {
             let own = Vec::from_iter(marked.iter().filter(|it| it.is_of(journal)));
-            if (!journal.is_kept || !own.is_empty()) && replayed.add(journal, &own, mode)? {
+            if !journal.is_kept && removed.contains(&journal.id) {
+                replayed.needless += 1;
+            } else if (!journal.is_kept || !own.is_empty()) && replayed.add(journal, &own, mode)? {
                 replayed.kept.push(journal.path.clone());
             }
         }
         for it in marked.iter().filter(|it| it.lacks_journal(journals)) {
             replayed.losses.push(it.loss("is missing", &[], mode)?);
         }
-        if marked.is_empty()
-            && !has_journals(directory)?
-            && MetaProperties::has_journal_mark(directory)?
-        {
+        if has_mark && marked.is_empty() && !has_journals(directory)? {
+            replayed.suspected = logs_in(directory)?;
             let cause = "its journals were deleted, or were not copied with it";
+            let loss = Loss::unknown(directory, cause.to_owned());
             replayed
                 .losses
-                .push(Loss::unknown(directory, cause.to_owned()));
+                .extend(replayed.suspected.first().map(|_| loss));
         }
         Ok(replayed)
     }
@@ -252,6 +272,10 @@ impl Replayed {
                 by_number.len()
             );
             self.losses.push(Loss::unknown(&journal.path, cause));
+            let positions = by_number.values().flatten().map(|it| it.position.0.into());
+            let directory = journal.path.parent().expect("a journal is in a directory");
+            self.suspected
+                .extend(unmarked_ending_at(directory, &positions.collect())?);
         }
         if !contents.is_damaged && mode == Mode::Replay {
             // A repeated replay must not miss the markers that this one removes.
@@ -348,7 +372,14 @@ impl fmt::Display for Replayed {
             f,
             "replayed {} journal{plural} with {} bytes of batches",
             self.journals, self.bytes
-        )
+        )?;
+        match self.needless {
+            0 => Ok(()),
+            count => write!(
+                f,
+                ", and removed {count} that an earlier copy of the directory has left"
+            ),
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Logs that write through small journals, with the steps of a shard made one at a time.
 
 mod cases;
+mod copies;
 mod large_records;
 mod random;
 mod sample;
@@ -13,7 +14,7 @@ use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
 use crate::journal::Durability::{self, Synced, Written};
 use crate::journal::passes::Pace;
 use crate::journal::writer::Journal;
-use crate::journal::{Limits, Setting, replay_offline};
+use crate::journal::{Limits, Replayed, Setting, replay_offline};
 use crate::{LogWriteResult, PlannedLogWrite};
 use protocol::ids::BrokerId;
 use std::pin::Pin;
@@ -202,9 +203,28 @@ pub(super) fn damaged_before(world: &mut World) -> Result<(), Stop> {
     Ok(())
 }
 
-pub(super) fn replay_by_command(world: &mut World) -> Result<(), Stop> {
+/// Leaves a journal with the offsets 2 to 5, whose marker was deleted.
+pub(super) fn unmarked_before(world: &mut World) -> Result<(), Stop> {
+    let mut shard = Shard::start(world, &["large"])?;
+    shard.turns(world, 5)?;
+    remove_marker(world, &shard);
+    world.state(&shard.logs[0]).required.split_off(&2);
+    world.directory = None;
+    Ok(())
+}
+
+fn remove_marker(world: &World, shard: &Shard) {
+    let marker = shard.logs[0].journaling.attachment().unwrap().marker;
+    std::fs::remove_file(world.path("large").join(marker.to_string())).unwrap();
+}
+
+pub(super) fn verify_and_replay(world: &mut World) -> Result<(), Stop> {
     let partition = world.step(|it| crate::verify::Partition::at(&it.path("synced")))?;
     assert!(partition.journal_finding().is_some());
+    replay_by_command(world)
+}
+
+pub(super) fn replay_by_command(world: &mut World) -> Result<(), Stop> {
     world
         .step(|it| replay_offline(it.root.path(), &[], &mut |_| {}))
         .map(drop)

@@ -44,6 +44,11 @@ pub(super) const ALL: &[Scenario] = &[
     Scenario {
         name: "damaged journal",
         before: super::journal::damaged_before,
+        steps: super::journal::verify_and_replay,
+    },
+    Scenario {
+        name: "deleted marker",
+        before: super::journal::unmarked_before,
         steps: super::journal::replay_by_command,
     },
     Scenario {

@@ -93,7 +93,8 @@ pub(super) fn note_log_ends(
             committed: (node.directories.initial_high_watermark(log)).filter(|it| *it > end),
             had_records: node.directories.had_records(name),
             is_put_back: assigned.is_put_back,
-            is_copied: last_run.copied.contains(&directory) || has_lost_journal,
+            is_copied: last_run.copied.contains(&directory),
+            has_lost_journal,
             is_without_reboot,
         };
         let min_insync_replicas = || node.topic_settings(image, &name.topic).min_insync_replicas;
@@ -138,8 +139,10 @@ struct FoundLog {
     had_records: bool,
     /// Its directory is from a backup.
     is_put_back: bool,
-    /// Its directory is in [`LastRun::copied`], or it may lack its last records like such a copy, since a journal was lost.
+    /// Its directory is in [`LastRun::copied`].
     is_copied: bool,
+    /// A replay could not bring back its last records.
+    has_lost_journal: bool,
     /// Its directory is in [`LastRun::without_reboot`].
     is_without_reboot: bool,
 }
@@ -157,7 +160,7 @@ impl FoundLog {
         state: &PartitionImage,
         min_insync_replicas: impl FnOnce() -> usize,
     ) -> bool {
-        if self.committed.is_some() {
+        if self.committed.is_some() || self.has_lost_journal {
             return true;
         }
         // A newer directory that returns looks older than the run on its backup, which has not led.
@@ -417,6 +420,7 @@ mod tests {
         had_records: true,
         is_put_back: false,
         is_copied: false,
+        has_lost_journal: false,
         is_without_reboot: true,
     };
     const SHORT: FoundLog = FoundLog {

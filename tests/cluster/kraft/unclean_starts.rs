@@ -2,6 +2,7 @@
 //! all nodes lose power. Kafka's controller reads the records with chiplog's tagged fields.
 
 use std::fs;
+use std::path::Path;
 
 use chiplog_tests::cluster::BrokerKind::Chiplog;
 use chiplog_tests::cluster::{
@@ -89,26 +90,10 @@ fn the_longest_log_leads_after_all_nodes_have_lost_power() {
 #[test]
 fn a_replica_that_has_lost_its_journal_is_compared_before_it_leads() {
     let mut cluster = start_replicated(one_controller(SHORT_SESSION), [Chiplog; 3]);
-    let assignment = vec!["1:2"; PARTITIONS as usize].join(",");
-    // Two requests a second are enough load for a synced journal. The other kind needs over 30.
-    let create = format!(
-        "topics --create --topic {TOPIC} --replica-assignment {assignment} --config flush.messages=1"
-    );
-    cluster.run(1, &create).succeeded();
-    cluster.wait_for_topic(TOPIC);
-    cluster.wait_until_settled();
-    let directory = cluster[1].log_directory();
-    let load = Load::start(&cluster[1], &directory);
-    let of_follower = cluster.log(2, &format!("{TOPIC}-0"));
-    reach("the follower uses a journal", SOON, || {
-        journal_files(&of_follower).pop()
-    });
-    load.wait_for_requests(5);
+    let load = load_with_journals(&cluster, &[1, 2]);
     cluster.stop_all_by(Signal::KILL);
     let acknowledged = load.stop();
-    for journal in journal_files(&directory) {
-        fs::remove_file(journal).unwrap();
-    }
+    remove_journals(&cluster[1].log_directory());
     cluster[1].start_again();
     cluster[1].wait_for_line(&["lost here"]);
     cluster.quorum()[CONTROLLER].wait_for_line(&["no leader: waiting for broker 2 "]);
@@ -119,6 +104,67 @@ fn a_replica_that_has_lost_its_journal_is_compared_before_it_leads() {
     reach("all records are committed", SOON, || {
         (acknowledged.count_lost(&cluster[1]) == 0).then_some(())
     });
+}
+
+#[test]
+fn two_replicas_that_have_lost_their_journals_wait_for_the_third() {
+    let mut cluster = start_replicated(one_controller(SHORT_SESSION), [Chiplog; 3]);
+    let load = load_with_journals(&cluster, &[1, 2, 3]);
+    cluster.stop_all_by(Signal::KILL);
+    let acknowledged = load.stop();
+    for id in [1, 2] {
+        remove_journals(&cluster[id].log_directory());
+        // The checkpoint could show the loss by itself.
+        let checkpoint = cluster[id]
+            .log_directory()
+            .join("replication-offset-checkpoint");
+        fs::write(checkpoint, "0\n0\n").unwrap();
+    }
+    // The second has nothing left that names a journal, except meta.properties.
+    (0..PARTITIONS).for_each(|it| remove_journals(&cluster.log(2, &format!("{TOPIC}-{it}"))));
+    for id in [1, 2] {
+        cluster[id].start_again();
+        cluster[id].wait_for_line(&["lack committed records", &format!("{TOPIC}-0 ")]);
+    }
+    cluster.quorum()[CONTROLLER].wait_for_line(&["no leader: waiting for broker 3 "]);
+    cluster[3].start_again();
+    cluster.wait_until_settled();
+    cluster
+        .run(
+            1,
+            "leader-election --election-type preferred --all-topic-partitions",
+        )
+        .succeeded();
+    reach("all records are committed", SOON, || {
+        (acknowledged.count_lost(&cluster[1]) == 0).then_some(())
+    });
+}
+
+/// Returns when these replicas write through journals. The first leads.
+fn load_with_journals(cluster: &Cluster, replicas: &[i32]) -> Load {
+    let replicas_text = Vec::from_iter(replicas.iter().map(i32::to_string)).join(":");
+    let assignment = vec![replicas_text; PARTITIONS as usize].join(",");
+    // Two requests a second are enough load for a synced journal. The other kind needs over 30.
+    let create = format!(
+        "topics --create --topic {TOPIC} --replica-assignment {assignment} --config flush.messages=1"
+    );
+    cluster.run(1, &create).succeeded();
+    cluster.wait_for_topic(TOPIC);
+    cluster.wait_until_settled();
+    let leader = &cluster[replicas[0]];
+    let load = Load::start(leader, &leader.log_directory());
+    for id in replicas {
+        let log = cluster.log(*id, &format!("{TOPIC}-0"));
+        reach("a follower's marker", SOON, || journal_files(&log).pop());
+    }
+    load.wait_for_requests(5);
+    load
+}
+
+fn remove_journals(directory: &Path) {
+    for file in journal_files(directory) {
+        fs::remove_file(file).unwrap();
+    }
 }
 
 fn one_controller(properties: &str) -> KraftQuorumOptions {

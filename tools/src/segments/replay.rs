@@ -28,14 +28,13 @@ pub(super) fn run(options: &Options, out: &mut dyn Write) -> io::Result<Status> 
     }
     let mut status = Status::Sound;
     for directory in &options.directories {
-        let mut losses = Vec::new();
-        let replayed = replay_offline(directory, &options.directories, &mut |it| {
-            losses.push(it.to_string())
-        });
-        for loss in losses {
-            writeln!(out, "DAMAGED {}", single_line(&loss))?;
+        // Each loss is printed before its evidence is removed, since the command may be interrupted.
+        let replayed = replay_offline(directory, &options.directories, &mut |loss| {
             status = Status::Damaged;
-        }
+            let line = writeln!(out, "DAMAGED {}", single_line(&loss.to_string()));
+            // The line below reports an error of the output.
+            let _ = line.and_then(|()| out.flush());
+        });
         let line = format!("{}: {}", directory.display(), replayed?);
         writeln!(out, "{}", single_line(&line))?;
     }

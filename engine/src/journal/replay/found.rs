@@ -1,11 +1,15 @@
 //! Finds the journals and the markers that a replay needs. Blocking.
 
+use crate::directory::METADATA_TOPIC;
 use crate::disk::atomic_file;
 use crate::disk::error::invalid_file;
 use crate::journal::format::{Contents, JournalId, Marker};
+use crate::open::leftover_files;
+use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
 use crate::verify::layout::{list, name_of, partitions_in};
 use crate::{PartitionDirectoryKind, TopicPartition, disk};
 use protocol::ids::Uuid;
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -115,25 +119,52 @@ pub(super) fn marked_for(
     Ok(marked)
 }
 
+/// The partitions that can have markers.
+pub(super) fn logs_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut logs = partitions_in(directory)?;
+    logs.retain(|it| {
+        TopicPartition::from_directory_name(name_of(it)).is_some_and(|(partition, kind)| {
+            kind == PartitionDirectoryKind::Current && &*partition.topic != METADATA_TOPIC
+        })
+    });
+    Ok(logs)
+}
+
+/// The logs without a marker whose last segments end at one of these positions.
+pub(super) fn unmarked_ending_at(
+    directory: &Path,
+    positions: &BTreeSet<u64>,
+) -> io::Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for log in logs_in(directory)? {
+        let files = leftover_files::list(&log)?.into_iter();
+        let segments = files
+            .filter(|it| (it.kind, it.stage) == (SegmentFileKind::Log, SegmentFileStage::Current));
+        if let Some(last) = segments.max_by_key(|it| it.base_offset)
+            && markers_in(&log)?.is_empty()
+            && positions.contains(&disk::metadata(&last.within(&log))?.len())
+        {
+            found.push(log);
+        }
+    }
+    Ok(found)
+}
+
 fn marked_in(directory: &Path) -> io::Result<Vec<Marked>> {
     let mut marked = Vec::new();
-    for directory in partitions_in(directory)? {
-        if let Some((_, PartitionDirectoryKind::Current)) =
-            TopicPartition::from_directory_name(name_of(&directory))
-        {
-            for marker in markers_in(&directory)? {
-                let text = match atomic_file::read(&directory.join(marker.to_string())) {
-                    Err(error) if error.kind() == io::ErrorKind::InvalidData => None,
-                    text => text?,
-                };
-                let text = text.unwrap_or_default();
-                marked.push(Marked {
-                    directory: directory.clone(),
-                    marker,
-                    reached: Marker::position_in(&text).unwrap_or(0),
-                    topic_id: Marker::topic_id_in(&text),
-                });
-            }
+    for directory in logs_in(directory)? {
+        for marker in markers_in(&directory)? {
+            let text = match atomic_file::read(&directory.join(marker.to_string())) {
+                Err(error) if error.kind() == io::ErrorKind::InvalidData => None,
+                text => text?,
+            };
+            let text = text.unwrap_or_default();
+            marked.push(Marked {
+                directory: directory.clone(),
+                marker,
+                reached: Marker::position_in(&text).unwrap_or(0),
+                topic_id: Marker::topic_id_in(&text),
+            });
         }
     }
     Ok(marked)

@@ -233,6 +233,24 @@ fn a_deleted_journal_is_reported() {
 }
 
 #[test]
+fn a_log_whose_marker_was_deleted_is_known_to_be_incomplete() {
+    for deletes_journal in [false, true] {
+        let (mut world, shard) = with_pending("large");
+        world.create("written").unwrap();
+        remove_marker(&world, &shard);
+        if deletes_journal {
+            fs::remove_file(shard.journal_file()).unwrap();
+        }
+        world.open().unwrap();
+        let logs = world.load().unwrap();
+        let incomplete = logs.iter().filter(|it| it.has_lost_journal());
+        let topics = Vec::from_iter(incomplete.map(|it| it.topic_partition().topic.to_string()));
+        assert!(topics.contains(&"large".to_owned()));
+        assert_eq!(topics.len(), 1 + usize::from(deletes_journal));
+    }
+}
+
+#[test]
 fn a_partition_that_was_moved_without_its_journal_is_reported() {
     let ((world, _shard), mut other) = (with_pending("large"), World::new());
     fs::rename(world.path("large"), other.path("large")).unwrap();

@@ -10,10 +10,8 @@ use protocol::ids::Uuid;
 use std::fs;
 
 fn copy_of_sample() -> World {
-    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/journal_1/.");
-    let (world, mut copy) = (World::new(), std::process::Command::new("cp"));
-    let copied = copy.arg("-r").args([&sample, world.root.path()]).status();
-    assert!(copied.unwrap().success());
+    let (world, manifest) = (World::new(), Path::new(env!("CARGO_MANIFEST_DIR")));
+    super::copies::copy_over(&manifest.join("tests/journal_1"), &world);
     world
 }
 

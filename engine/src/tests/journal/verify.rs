@@ -43,11 +43,6 @@ fn assert_both_report(cause: &str, act: impl FnOnce(&World, &Shard)) -> usize {
     in_file(&world, "large")
 }
 
-fn remove_marker(world: &World, shard: &Shard) {
-    let marker = shard.logs[0].journaling.attachment().unwrap().marker;
-    fs::remove_file(world.path("large").join(marker.to_string())).unwrap();
-}
-
 #[test]
 fn verify_changes_neither_the_segment_nor_the_journal() {
     let (world, shard) = with_pending("large");
