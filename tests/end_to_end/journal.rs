@@ -260,6 +260,11 @@ fn power_losses(file_system: &str, settings: &[(&str, &str)], rounds: u64) -> Op
         lost += acknowledged.count_lost(&node);
         create_again(&node, settings);
     }
+    let replays = node.output().matches("bytes of batches").count();
+    assert!(
+        settings != SYNCED
+            || (replays as u64, node.output().contains("lost here")) == (rounds, false)
+    );
     let moves = node.output().matches("moved partitions").count();
     println!(
         "{file_system} with {settings:?}: {rounds} power losses and {moves} moves cost {lost} records"

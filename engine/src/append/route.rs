@@ -124,6 +124,7 @@ impl Log {
             attachment: self.journaling.attachment().expect("it is attached"),
             position: active.file.end(),
             offset: self.log_end,
+            is_flushed: self.recovery_point == self.log_end,
             is_kept: active.tail.admit(batches.bytes),
             batches,
         };

@@ -189,6 +189,21 @@ impl Attachment {
         Ok(())
     }
 
+    /// The same without a flush of the log to follow. A marker that outlasted its synced journal would look like a loss.
+    pub(super) fn detach_durably(&self) -> io::Result<()> {
+        self.detach()?;
+        match self.durability {
+            Durability::Written => Ok(()),
+            Durability::Synced => {
+                match atomic_file::sync_directory(&self.marker_path.with_file_name(".")) {
+                    // The log was deleted or moved.
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+                    synced => synced,
+                }
+            }
+        }
+    }
+
     /// To be called before the marker is removed, or renamed with its directory. Blocking.
     pub(crate) fn release(&self) {
         self.is_released.store(true, Ordering::SeqCst);

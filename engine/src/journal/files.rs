@@ -149,7 +149,7 @@ impl DirectoryJournals {
     pub(crate) fn remove(&self, id: JournalId) -> io::Result<()> {
         let mut existing = self.existing.lock().expect("lock poisoned");
         if existing.remove(&id) {
-            removed::add(self.directory(), &[id])?;
+            removed::add(self.directory(), &[id]);
         }
         if existing.is_empty() {
             MetaProperties::unmark_journal(self.directory())?;

@@ -11,6 +11,8 @@ pub(crate) const RELEASED: u8 = 1;
 const VERSION: u16 = 1;
 pub(crate) const HEADER_BYTES: usize = 40;
 pub(crate) const ENTRY_HEADER_BYTES: usize = 12;
+/// A bit in the length of an entry.
+const AWAITS_FLUSH: u32 = 1 << 31;
 /// The id and the CRC come first.
 const COVERED_FROM: usize = 12;
 pub(crate) const PAGE_BYTES: u64 = 4096;
@@ -50,6 +52,9 @@ pub(crate) struct Entry<'a> {
     pub(crate) number: u32,
     pub(crate) position: Position,
     pub(crate) batches: &'a [u8],
+    /// The journal is synced, but earlier batches or the marker were not yet. The entry was acknowledged only after their
+    /// flush, so a power loss that has taken them has cost nothing.
+    pub(crate) awaits_flush: bool,
 }
 
 /// What a replay needs of a journal's file.
@@ -157,19 +162,27 @@ impl Header {
 
 impl<'a> Entry<'a> {
     /// The bytes before the batches of an entry, which take `bytes`.
-    pub(crate) fn header(number: u32, position: Position, bytes: usize) -> [[u8; 4]; 3] {
-        [number, position.0, bytes as u32].map(u32::to_be_bytes)
+    pub(crate) fn header(
+        number: u32,
+        position: Position,
+        bytes: usize,
+        awaits_flush: bool,
+    ) -> [[u8; 4]; 3] {
+        let length = bytes as u32 | if awaits_flush { AWAITS_FLUSH } else { 0 };
+        [number, position.0, length].map(u32::to_be_bytes)
     }
 
     fn split_off(rest: &mut &'a [u8]) -> Option<Self> {
         let (mut header, after) = rest.split_at_checked(ENTRY_HEADER_BYTES)?;
         let (number, position) = (header.get_u32(), Position(header.get_u32()));
+        let length = header.get_u32();
         let batches;
-        (batches, *rest) = after.split_at_checked(header.get_u32() as usize)?;
+        (batches, *rest) = after.split_at_checked((length & !AWAITS_FLUSH) as usize)?;
         Some(Self {
             number,
             position,
             batches,
+            awaits_flush: length & AWAITS_FLUSH != 0,
         })
     }
 }

@@ -155,7 +155,7 @@ impl Journal {
         if closed.is_empty() {
             return Ok(());
         }
-        let detach = move || Vec::from_iter(closed.iter().map(|it| it.detach()));
+        let detach = move || Vec::from_iter(closed.iter().map(|it| it.detach_durably()));
         let results = disk::offload(self.disk(), DiskCallKind::Sync, detach).await;
         self.attachments.borrow_mut().retain(|it| !it.is_detached());
         results.into_iter().collect()

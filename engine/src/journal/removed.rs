@@ -1,28 +1,30 @@
 //! The list of the journals that a log directory had, and that were removed with complete segments. Blocking.
 //!
 //! A copy of the directory that is made over an earlier copy keeps that one's journals and markers. They look damaged,
-//! or belong to segments that have changed since. Only this list shows that they are not needed.
+//! or belong to segments that have changed since. Without the list, a replay then reports a loss that is none. Nothing
+//! else needs it, so it is not synced, and its errors fail nothing.
 
 use super::format::JournalId;
 use crate::disk::atomic_file;
-use std::io;
 use std::path::Path;
 
 pub(super) const FILE: &str = "chiplog.removed-journals";
 const LISTED_MAX: usize = 1024;
 
 /// Oldest first.
-pub(super) fn read(directory: &Path) -> io::Result<Vec<JournalId>> {
-    let bytes = atomic_file::read_bytes(&directory.join(FILE))?.unwrap_or_default();
-    let text = String::from_utf8_lossy(&bytes);
-    Ok(text.lines().filter_map(JournalId::parse).collect())
+pub(super) fn read(directory: &Path) -> Vec<JournalId> {
+    let text = atomic_file::read(&directory.join(FILE))
+        .ok()
+        .flatten()
+        .unwrap_or_default();
+    text.lines().filter_map(JournalId::parse).collect()
 }
 
-/// Not synced: without the list, a replay at worst reports a loss that is none.
-pub(super) fn add(directory: &Path, ids: &[JournalId]) -> io::Result<()> {
-    let mut all = read(directory)?;
-    all.extend(ids);
+pub(super) fn add(directory: &Path, ids: &[JournalId]) {
+    let all = [&read(directory), ids].concat();
     let newest = &all[all.len().saturating_sub(LISTED_MAX)..];
     let text = String::from_iter(newest.iter().map(|id| format!("{id}\n")));
-    atomic_file::replace_derived(&directory.join(FILE), text.as_bytes())
+    if let Err(error) = atomic_file::replace_derived(&directory.join(FILE), text.as_bytes()) {
+        tracing::warn!(%error, "cannot list a journal as removed; a copy of this directory may report a loss that is none");
+    }
 }

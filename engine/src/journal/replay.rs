@@ -20,10 +20,10 @@ use crate::segment::file_name::SegmentFileName;
 use crate::verify::Offsets;
 use crate::verify::layout::{name_of, refusal};
 use crate::{TopicPartition, disk};
-use found::{JournalFile, Marked, journals_in, logs_in, marked_for, unmarked_ending_at};
+use found::{JournalFile, Marked, journals_in, logs_in, marked_for};
 use protocol::checksum::crc32c;
 use protocol::ids::Offset;
-use segment::Copied;
+use segment::{Copied, ends_at};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
@@ -40,8 +40,6 @@ pub struct Replayed {
     pub bytes: u64,
     /// What a damaged or missing file has cost.
     pub losses: Vec<Loss>,
-    /// The number of journals that only an earlier copy of the directory had.
-    needless: usize,
     must_sync: bool,
     /// The logs that a loss without a partition may have hit.
     suspected: Vec<PathBuf>,
@@ -108,7 +106,7 @@ pub fn replay_offline(
     let access = disk::metadata(directory)?;
     let is_changed = !replayed
         .as_ref()
-        .is_ok_and(|it| it.journals + it.needless + it.losses.len() == 0);
+        .is_ok_and(|it| it.journals + it.losses.len() == 0);
     for file in [meta_properties::FILE, RECOVERY_POINTS, removed::FILE].map(|it| directory.join(it))
     {
         if is_changed && disk::exists(&file)? {
@@ -196,9 +194,13 @@ fn replay(
             false => atomic_file::remove(&marker)?,
         }
     }
+    if replayed.must_sync {
+        // A marker that outlasted its journal would look like a loss.
+        sync_segments(directory, &marked)?;
+    }
     if replayed.losses.is_empty() && replayed.journals > 0 {
         let whole = journals.iter().filter(|it| !it.is_kept);
-        removed::add(directory, &Vec::from_iter(whole.map(|it| it.id)))?;
+        removed::add(directory, &Vec::from_iter(whole.map(|it| it.id)));
     }
     MetaProperties::unmark_journal(directory)?;
     let is_kept_now = |it: &JournalFile| replayed.kept.contains(&it.path);
@@ -223,24 +225,19 @@ impl Replayed {
         mode: Mode,
     ) -> io::Result<Self> {
         let mut replayed = Self::default();
-        let has_mark = MetaProperties::has_journal_mark(directory)?;
-        // With the mark, the list may be the newer of the two copies.
-        let removed = match has_mark {
-            true => Vec::new(),
-            false => removed::read(directory)?,
-        };
         for journal in journals {
             let own = Vec::from_iter(marked.iter().filter(|it| it.is_of(journal)));
-            if !journal.is_kept && removed.contains(&journal.id) {
-                replayed.needless += 1;
-            } else if (!journal.is_kept || !own.is_empty()) && replayed.add(journal, &own, mode)? {
+            if (!journal.is_kept || !own.is_empty()) && replayed.add(journal, &own, mode)? {
                 replayed.kept.push(journal.path.clone());
             }
         }
         for it in marked.iter().filter(|it| it.lacks_journal(journals)) {
             replayed.losses.push(it.loss("is missing", &[], mode)?);
         }
-        if has_mark && marked.is_empty() && !has_journals(directory)? {
+        if marked.is_empty()
+            && !has_journals(directory)?
+            && MetaProperties::has_journal_mark(directory)?
+        {
             replayed.suspected = logs_in(directory)?;
             let cause = "its journals were deleted, or were not copied with it";
             let loss = Loss::unknown(directory, cause.to_owned());
@@ -260,22 +257,18 @@ impl Replayed {
             by_number.entry(entry.number).or_default().push(*entry);
         }
         let earlier_losses = self.losses.len();
+        let was_removed = removed::read(journal.directory()).contains(&journal.id);
         for it in marked {
-            let entries = by_number.get(&it.marker.number);
-            self.add_segment(it, entries.map_or(&[], Vec::as_slice), &contents, mode)?;
+            let entries = (by_number.get(&it.marker.number)).map_or(&[][..], Vec::as_slice);
+            if !(was_removed && it.reaches_end_of(entries)?) {
+                self.add_segment(it, entries, &contents, mode)?;
+            }
         }
         let numbers = BTreeSet::from_iter(marked.iter().map(|it| it.marker.number));
         by_number.retain(|number, _| !numbers.contains(number) && !contents.is_released(*number));
-        if !by_number.is_empty() && !journal.is_kept {
-            let cause = format!(
-                "it has batches for partitions whose directories or markers are gone ({} of them), and is kept in case they return",
-                by_number.len()
-            );
-            self.losses.push(Loss::unknown(&journal.path, cause));
-            let positions = by_number.values().flatten().map(|it| it.position.0.into());
-            let directory = journal.path.parent().expect("a journal is in a directory");
-            self.suspected
-                .extend(unmarked_ending_at(directory, &positions.collect())?);
+        by_number.retain(|_, entries| !entries.iter().all(|it| it.awaits_flush));
+        if !by_number.is_empty() && !journal.is_kept && !was_removed {
+            self.add_unmarked(journal, &by_number)?;
         }
         if !contents.is_damaged && mode == Mode::Replay {
             // A repeated replay must not miss the markers that this one removes.
@@ -285,6 +278,27 @@ impl Replayed {
         self.must_sync |= contents.is_synced;
         let mut losses = self.losses[earlier_losses..].iter();
         Ok(losses.any(|it| it.offsets.as_ref().is_none_or(|it| !it.is_empty())))
+    }
+
+    /// Reports the entries whose markers somebody has removed, and looks for the logs that they would continue.
+    fn add_unmarked(
+        &mut self,
+        journal: &JournalFile,
+        by_number: &BTreeMap<u32, Vec<Entry<'_>>>,
+    ) -> io::Result<()> {
+        let cause = format!(
+            "it has batches for partitions whose directories or markers are gone ({} of them), and is kept in case they return",
+            by_number.len()
+        );
+        self.losses.push(Loss::unknown(&journal.path, cause));
+        let entries = by_number.values().flatten();
+        let positions = BTreeSet::from_iter(entries.map(|it| u64::from(it.position.0)));
+        for log in logs_in(journal.directory())? {
+            if markers_in(&log)?.is_empty() && ends_at(&log, &positions)? {
+                self.suspected.push(log);
+            }
+        }
+        Ok(())
     }
 
     fn add_segment(
@@ -372,14 +386,7 @@ impl fmt::Display for Replayed {
             f,
             "replayed {} journal{plural} with {} bytes of batches",
             self.journals, self.bytes
-        )?;
-        match self.needless {
-            0 => Ok(()),
-            count => write!(
-                f,
-                ", and removed {count} that an earlier copy of the directory has left"
-            ),
-        }
+        )
     }
 }
 

@@ -100,7 +100,7 @@ impl Journals {
         if is_lasting && !log.is_offline() && !slot.has_task.replace(true) {
             ring::spawn(slot.clone().run());
         }
-        let journal = slot.journal.borrow().clone()?;
+        let journal = (slot.journal.borrow().clone()).filter(|it| !it.is_closed.get())?;
         // Pending bytes count as memory for requests.
         let pool = pool();
         let fits = journal.has_room(bytes) && pool.in_use_bytes() < pool.limit_bytes() / 2;

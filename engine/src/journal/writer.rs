@@ -104,6 +104,8 @@ pub(crate) struct NewEntry<'a> {
     pub(crate) batches: NewBatches<'a>,
     /// Whether readers get their copy.
     pub(crate) is_kept: bool,
+    /// Whether the log is durable up to `offset`.
+    pub(crate) is_flushed: bool,
 }
 
 /// Ends when the journal has an entry. [`Journal::submit`] and [`Journal::complete`] must be called meanwhile.
@@ -180,7 +182,13 @@ impl Journal {
         let (attachment, bytes) = (entry.attachment.clone(), entry.batches.bytes);
         open.copies
             .extend(copier.reserve(ENTRY_HEADER_BYTES + bytes));
-        let header = Entry::header(attachment.marker.number, entry.position, bytes);
+        let awaits_flush = self.durability == Durability::Synced && !entry.is_flushed;
+        let header = Entry::header(
+            attachment.marker.number,
+            entry.position,
+            bytes,
+            awaits_flush,
+        );
         copier.add([header.as_flattened(), &[]]);
         let (start, kept) = (copier.open_bytes(), entry.is_kept.then(|| copier.keep()));
         entry.batches.copy_to(copier);

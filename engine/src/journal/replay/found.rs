@@ -4,12 +4,9 @@ use crate::directory::METADATA_TOPIC;
 use crate::disk::atomic_file;
 use crate::disk::error::invalid_file;
 use crate::journal::format::{Contents, JournalId, Marker};
-use crate::open::leftover_files;
-use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
 use crate::verify::layout::{list, name_of, partitions_in};
 use crate::{PartitionDirectoryKind, TopicPartition, disk};
 use protocol::ids::Uuid;
-use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -34,6 +31,10 @@ pub(super) struct Marked {
 }
 
 impl JournalFile {
+    pub(super) fn directory(&self) -> &Path {
+        self.path.parent().expect("it was listed in a directory")
+    }
+
     pub(super) fn read(&self) -> io::Result<Vec<u8>> {
         disk::read(&self.path)
     }
@@ -128,26 +129,6 @@ pub(super) fn logs_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
         })
     });
     Ok(logs)
-}
-
-/// The logs without a marker whose last segments end at one of these positions.
-pub(super) fn unmarked_ending_at(
-    directory: &Path,
-    positions: &BTreeSet<u64>,
-) -> io::Result<Vec<PathBuf>> {
-    let mut found = Vec::new();
-    for log in logs_in(directory)? {
-        let files = leftover_files::list(&log)?.into_iter();
-        let segments = files
-            .filter(|it| (it.kind, it.stage) == (SegmentFileKind::Log, SegmentFileStage::Current));
-        if let Some(last) = segments.max_by_key(|it| it.base_offset)
-            && markers_in(&log)?.is_empty()
-            && positions.contains(&disk::metadata(&last.within(&log))?.len())
-        {
-            found.push(log);
-        }
-    }
-    Ok(found)
 }
 
 fn marked_in(directory: &Path) -> io::Result<Vec<Marked>> {

@@ -13,16 +13,32 @@ use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, Seg
 use crate::verify::log_dir::is_same_topic;
 use crate::{SliceBatch, disk};
 use protocol::ids::{Offset, Position};
+use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io;
+use std::path::Path;
+
+/// No batch begins with these.
+const ZEROES: [u8; 32] = [0; 32];
 
 /// How far the entries were copied.
 pub(super) enum Copied {
+    /// All that can have been acknowledged.
     All,
     UpToGap,
     UpToOtherRecords,
     /// The marker is left from a topic that had this name.
     NoneOfOtherTopic,
+}
+
+impl Copied {
+    /// There is a gap before these entries.
+    fn up_to(rest: &[Entry<'_>]) -> Self {
+        match rest.iter().all(|it| it.awaits_flush) {
+            true => Self::All,
+            false => Self::UpToGap,
+        }
+    }
 }
 
 impl Marked {
@@ -40,25 +56,30 @@ impl Marked {
             return Ok(Copied::NoneOfOtherTopic);
         }
         let Some(file) = self.open_segment(mode)? else {
-            return Ok(Copied::UpToGap);
+            return Ok(Copied::up_to(entries));
         };
         if self.has_next_segment_before(end_offset)? {
             return Ok(Copied::UpToOtherRecords);
         }
         let end = |it: &Entry<'_>| u64::from(it.position.0) + it.batches.len() as u64;
+        let mut copied = 0;
         for run in entries.chunk_by(|one, next| end(one) == u64::from(next.position.0)) {
             let position = u64::from(run[0].position.0);
             let Some(rest) = disk::length(&file)?.checked_sub(position) else {
-                return Ok(Copied::UpToGap);
+                return Ok(Copied::up_to(&entries[copied..]));
             };
             let batches = Vec::from_iter(run.iter().map(|it| it.batches)).concat();
             let mut stored = vec![0; batches.len().min(rest as usize)];
             disk::read_exact_at(&file, &mut stored, position)?;
+            let is_in_zeroes = stored.starts_with(&ZEROES);
+            if is_in_zeroes && batches_end(&file, self.marker.segment, position)? < position {
+                return Ok(Copied::up_to(&entries[copied..]));
+            }
             // A power loss leaves zeroes, and on some file systems other bytes that are no batches.
             let differs = |(stored, own): (&u8, &u8)| stored != own && *stored != 0;
             if !batches.starts_with(&stored)
                 && let Some(at) = stored.iter().zip(&batches).position(differs)
-                && position + (at as u64) < u64::from(self.intact_end(&file)?.0.0)
+                && position + (at as u64) < u64::from(intact_end(&file, self.marker.segment)?.0.0)
             {
                 return Ok(Copied::UpToOtherRecords);
             }
@@ -67,6 +88,7 @@ impl Marked {
                 disk::write_at(&file, &batches, position)?;
             }
             *bytes += batches.len() as u64;
+            copied += run.len();
         }
         Ok(Copied::All)
     }
@@ -82,7 +104,7 @@ impl Marked {
         let mut loss = Loss::unknown(&self.directory, cause);
         if mode == Mode::Replay {
             let end = match self.open_segment(mode)? {
-                Some(file) => self.intact_end(&file)?.1,
+                Some(file) => intact_end(&file, self.marker.segment)?.1,
                 None => self.marker.segment,
             };
             loss.offsets = Some(end..end_of(entries).unwrap_or(end));
@@ -99,35 +121,22 @@ impl Marked {
         Ok((self.topic_id.zip(present)).is_some_and(|(own, present)| !is_same_topic(own, present)))
     }
 
-    fn has_next_segment_before(&self, end: Offset) -> io::Result<bool> {
-        Ok(leftover_files::list(&self.directory)?.iter().any(|it| {
-            (it.kind, it.stage) == (SegmentFileKind::Log, SegmentFileStage::Current)
-                && it.base_offset > self.marker.segment
-                && it.base_offset < end
-        }))
+    /// Whether the log continues up to the end of these entries without them.
+    pub(super) fn reaches_end_of(&self, entries: &[Entry<'_>]) -> io::Result<bool> {
+        let Some(end) = end_of(entries) else {
+            return Ok(true);
+        };
+        if segments_in(&self.directory)?.any(|base| base >= end) {
+            return Ok(true);
+        }
+        match self.open_segment(Mode::Preview)? {
+            Some(file) => Ok(intact_end(&file, self.marker.segment)?.1 >= end),
+            None => Ok(false),
+        }
     }
 
-    /// The place after the segment's intact batches. Reads all of them.
-    fn intact_end(&self, file: &File) -> io::Result<(Position, Offset)> {
-        let length = u32::try_from(disk::length(file)?).unwrap_or(u32::MAX);
-        let mut scan = SegmentBatchScanner::new(file, Position::ZERO, Position(length));
-        let mut end = (Position::ZERO, self.marker.segment);
-        loop {
-            let bytes = match scan.next_of_any_format() {
-                Ok(Some(ScannedBatchOrLegacyMessage::Batch(batch))) => batch.bytes,
-                Ok(Some(ScannedBatchOrLegacyMessage::Legacy(message)))
-                    if has_legacy_crc(message) =>
-                {
-                    message
-                }
-                Err(SegmentScanError::Io(error)) => return Err(error),
-                Ok(_) | Err(SegmentScanError::Damaged(..)) => return Ok(end),
-            };
-            let Some(batch) = SliceBatch::all(bytes).next() else {
-                return Ok(end);
-            };
-            end = (scan.position(), batch.last_offset.next());
-        }
+    fn has_next_segment_before(&self, end: Offset) -> io::Result<bool> {
+        Ok(segments_in(&self.directory)?.any(|base| base > self.marker.segment && base < end))
     }
 
     fn open_segment(&self, mode: Mode) -> io::Result<Option<File>> {
@@ -150,4 +159,54 @@ fn end_of(entries: &[Entry<'_>]) -> Option<Offset> {
             .last_offset
             .next(),
     )
+}
+
+/// Whether the batches of a log's last segment end at one of these positions.
+pub(super) fn ends_at(log: &Path, positions: &BTreeSet<u64>) -> io::Result<bool> {
+    let Some(base) = segments_in(log)?.max() else {
+        return Ok(false);
+    };
+    let file = disk::open_to_read(&file_name::path(log, base, SegmentFileKind::Log))?;
+    Ok(positions.contains(&batches_end(&file, base, disk::length(&file)?)?))
+}
+
+/// Where the batches before `position` end, which may be among zeroes that were written ahead. Only then are they read.
+fn batches_end(file: &File, base: Offset, position: u64) -> io::Result<u64> {
+    let mut last = ZEROES;
+    if let Some(from) = position.checked_sub(last.len() as u64) {
+        disk::read_exact_at(file, &mut last, from)?;
+    }
+    match last == ZEROES {
+        true => Ok(position.min(intact_end(file, base)?.0.0.into())),
+        false => Ok(position),
+    }
+}
+
+/// The base offsets of a log's segments.
+fn segments_in(log: &Path) -> io::Result<impl Iterator<Item = Offset>> {
+    let files = leftover_files::list(log)?.into_iter();
+    let segments =
+        files.filter(|it| (it.kind, it.stage) == (SegmentFileKind::Log, SegmentFileStage::Current));
+    Ok(segments.map(|it| it.base_offset))
+}
+
+/// The place after the segment's intact batches. Reads all of them.
+fn intact_end(file: &File, base: Offset) -> io::Result<(Position, Offset)> {
+    let length = u32::try_from(disk::length(file)?).unwrap_or(u32::MAX);
+    let mut scan = SegmentBatchScanner::new(file, Position::ZERO, Position(length));
+    let mut end = (Position::ZERO, base);
+    loop {
+        let bytes = match scan.next_of_any_format() {
+            Ok(Some(ScannedBatchOrLegacyMessage::Batch(batch))) => batch.bytes,
+            Ok(Some(ScannedBatchOrLegacyMessage::Legacy(message))) if has_legacy_crc(message) => {
+                message
+            }
+            Err(SegmentScanError::Io(error)) => return Err(error),
+            Ok(_) | Err(SegmentScanError::Damaged(..)) => return Ok(end),
+        };
+        let Some(batch) = SliceBatch::all(bytes).next() else {
+            return Ok(end);
+        };
+        end = (scan.position(), batch.last_offset.next());
+    }
 }

@@ -234,8 +234,14 @@ fn a_deleted_journal_is_reported() {
 
 #[test]
 fn a_log_whose_marker_was_deleted_is_known_to_be_incomplete() {
-    for deletes_journal in [false, true] {
+    for (deletes_journal, zeroes) in [(false, 0), (false, 4096), (true, 0)] {
         let (mut world, shard) = with_pending("large");
+        let segment = world.path("large").join(SEGMENT);
+        fs::write(
+            &segment,
+            [fs::read(&segment).unwrap(), vec![0; zeroes]].concat(),
+        )
+        .unwrap();
         world.create("written").unwrap();
         remove_marker(&world, &shard);
         if deletes_journal {
@@ -247,6 +253,31 @@ fn a_log_whose_marker_was_deleted_is_known_to_be_incomplete() {
         let topics = Vec::from_iter(incomplete.map(|it| it.topic_partition().topic.to_string()));
         assert!(topics.contains(&"large".to_owned()));
         assert_eq!(topics.len(), 1 + usize::from(deletes_journal));
+    }
+}
+
+/// The power fails during the flush for which the entry waits.
+#[test]
+fn an_entry_behind_an_unflushed_write_is_no_loss() {
+    for is_flushed in [false, true] {
+        let (mut world, mut shard) = with_pending("synced");
+        shard.pass(&mut world, Synced).unwrap();
+        let segment = world.path("synced").join(SEGMENT);
+        let durable = fs::read(&segment).unwrap();
+        shard.turn(&mut world, |_| false).unwrap();
+        if is_flushed {
+            world
+                .flush(&mut shard.logs[0], LogFlushScope::WholeLog)
+                .unwrap();
+        }
+        shard.turn(&mut world, |_| true).unwrap();
+        fs::write(segment, durable).unwrap();
+        let (log, lines) = restart(&mut world);
+        assert_eq!(log.log_end_offset(), Offset(6));
+        assert_eq!(
+            (log.has_lost_journal(), lines.contains("lost here")),
+            (is_flushed, is_flushed)
+        );
     }
 }
 

@@ -43,7 +43,7 @@ fn a_later_copy_makes_the_journal_of_an_earlier_one_needless() {
         copy_over(world.root.path(), &completed);
         let replayed = replay(&completed);
         assert!(replayed.losses.is_empty(), "{replayed:?}");
-        assert!(replayed.to_string().contains("an earlier copy"));
+        assert_eq!(replayed.bytes, 0);
         assert_eq!(in_file(&completed, "large"), 10);
         assert!(!crate::journal::replay::has_journals(completed.root.path()).unwrap());
         assert_eq!(replay(&left).losses.len(), 1);
@@ -56,6 +56,8 @@ fn an_earlier_copy_over_a_later_one_is_replayed() {
     copy_over(world.root.path(), &backup);
     shard.remove_journals(&mut world).unwrap();
     world.directory = None;
+    // Only the segments then show that the journal is needed.
+    fs::remove_file(backup.root.path().join("meta.properties")).unwrap();
     copy_over(backup.root.path(), &world);
     assert!(replay(&world).losses.is_empty());
     assert_eq!(in_file(&world, "large"), 6);

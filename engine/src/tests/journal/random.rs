@@ -142,6 +142,8 @@ fn run_seed(seed: u64) {
         has_lost_power || lines.matches("lost here").count() == allowed,
         "{lines}"
     );
+    let names_synced = |it: &&str| it.contains("lost here") && it.contains("synced-0");
+    assert_eq!(lines.lines().find(names_synced), None);
     if may_lose_power && rng.one_in(2) {
         world.lose_power(&durable, &mut |end| rng.below(end));
     }
