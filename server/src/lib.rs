@@ -6,7 +6,6 @@
 
 #![recursion_limit = "256"]
 
-mod active_shards;
 mod admin;
 mod coordination;
 mod handle;

@@ -169,7 +169,6 @@ async fn run_node(
         ring::spawn(shard.node.directories.clone().forget_journal_losses());
         reconfigure_listeners::start(shard, listeners);
         ring::spawn(reload_stores::reload_forever(shard.clone()));
-        ring::spawn(crate::active_shards::adapt_forever(shard.clone()));
         monitor.set_state(BrokerLifecycleState::Running);
         tracing::info!(
             "[KafkaServer id={id}] started ({} shards, {} topics, {:.0} ms)",

@@ -8,7 +8,6 @@
 mod faults;
 mod leader_acks;
 mod linearizability;
-mod moves;
 mod options;
 mod power;
 mod schedule;
@@ -30,7 +29,6 @@ use chiplog_tests::share::{self, Queue};
 
 use leader_acks::LeaderAcks;
 use linearizability::Porcupine;
-use moves::Moves;
 use options::Options;
 use power::Disks;
 use schedule::Schedule;
@@ -80,16 +78,10 @@ fn faults_cause_no_anomaly() {
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         let queue = has_levels_of_kafka_4(&options).then(|| {
             load.add_group_of_kafka_4();
-            // Share groups keep all shards active.
-            (!options.moves).then(|| Queue::start(&cluster))
+            Queue::start(&cluster)
         });
-        let (queue, moves) = (
-            queue.flatten(),
-            options.moves.then(|| Moves::start(&cluster)),
-        );
         let leader_acks = options.has_leader_acks.then(|| LeaderAcks::start(&cluster));
         run_rounds(&options, &mut cluster, &mut disks, &load, queue.as_ref());
-        drop(moves);
         if let Some(producers) = leader_acks {
             producers.finish(&cluster);
         }
@@ -181,9 +173,6 @@ fn start_cluster(options: &Options, disks: &Disks) -> Cluster {
             };
             if has_levels_of_kafka_4(options) {
                 setup = share::quick(setup);
-            }
-            if options.moves {
-                setup = setup.set("num.shards", moves::SHARDS);
             }
             if options.flushes {
                 setup = setup.set("log.flush.interval.messages", "1");

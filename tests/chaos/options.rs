@@ -31,8 +31,6 @@ pub struct Options {
     /// Whether all topics have `flush.messages=1`.
     pub flushes: bool,
     pub uses_porcupine: bool,
-    /// Whether partitions keep moving between shards, as in the short run.
-    pub moves: bool,
     /// Reduced only in the short run.
     pub pace: LoadPace,
     rounds: Option<u64>,
@@ -74,7 +72,6 @@ impl Options {
             allows_unclean: number("UNCLEAN") == Some(1),
             flushes: number("FLUSH") == Some(1),
             uses_porcupine: number("PORCUPINE") == Some(1),
-            moves: number("MOVES").map_or(variable("FAULTS").is_none(), |it| it == 1),
             pace: variable("FAULTS").map_or(LoadPace::Reduced, |_| LoadPace::Full),
             rounds: number("ROUNDS").or(minutes.is_none().then_some(faults.len() as u64)),
             minutes,
@@ -110,7 +107,6 @@ impl fmt::Display for Options {
             ("mixed", self.has_leader_acks.then_some(1)),
             ("unclean", self.allows_unclean.then_some(1)),
             ("flush", self.flushes.then_some(1)),
-            ("moves", self.moves.then_some(1)),
             ("porcupine", self.uses_porcupine.then_some(1)),
         ] {
             if let Some(value) = value {

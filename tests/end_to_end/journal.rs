@@ -11,7 +11,7 @@ use chiplog_tests::fetched::{Isolation, fetch_partition};
 use chiplog_tests::journal_load::{Load, PARTITIONS, TOPIC, journal_files};
 use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::{KafkaRelease, Node, Setup, Target};
-use chiplog_tests::raw::{batch, produce_to, set_broker_default, try_end_offset};
+use chiplog_tests::raw::{batch, produce_to, try_end_offset};
 use chiplog_tests::state::{SOON, reach};
 use test_rng::Rng;
 
@@ -231,7 +231,7 @@ fn kills(rounds: u64) {
     let mut node = start(setup(), WRITTEN);
     for round in 0..rounds {
         let load = Load::start(&node, &node.log_directory());
-        wait_around_a_move(&node, &load, round);
+        load.wait_for_requests(Rng::scrambled(round).below(600));
         node.kill();
         let acknowledged = load.stop();
         node.start_again_with("num.shards", &(1 + round % 3).to_string());
@@ -251,7 +251,7 @@ fn power_losses(file_system: &str, settings: &[(&str, &str)], rounds: u64) -> Op
     let (mut node, mut lost) = (start(on(&disk), settings), 0);
     for round in 0..rounds {
         let load = Load::start(&node, &disk.log_directory());
-        wait_around_a_move(&node, &load, round);
+        load.wait_for_requests(Rng::scrambled(round).below(600));
         disk.lose_power();
         node.kill();
         let acknowledged = load.stop();
@@ -265,19 +265,10 @@ fn power_losses(file_system: &str, settings: &[(&str, &str)], rounds: u64) -> Op
         settings != SYNCED
             || (replays as u64, node.output().contains("lost here")) == (rounds, false)
     );
-    let moves = node.output().matches("moved partitions").count();
     println!(
-        "{file_system} with {settings:?}: {rounds} power losses and {moves} moves cost {lost} records"
+        "{file_system} with {settings:?}: {rounds} power losses cost {lost} records"
     );
     Some(lost)
-}
-
-/// Returns at a random time before, while or after partitions move to another shard.
-fn wait_around_a_move(node: &Node, load: &Load, round: u64) {
-    let active = (1 + round % 2).to_string();
-    let set = set_broker_default(&mut node.connect(), "chiplog.active.shards", &active);
-    assert_eq!(set.unwrap(), 0);
-    load.wait_for_requests(Rng::scrambled(round).below(600));
 }
 
 fn assert_refused_until_replay(setup: Setup, kafka: Target) {

@@ -1,6 +1,5 @@
 //! The series that report a node's state: what each means, and that it follows the state.
 
-mod active_shards;
 mod cluster;
 mod consumer_lag;
 mod coordinators;

@@ -21,7 +21,6 @@ use self::requests::{ANONYMOUS, QuotaClient, fetch_body, set_quota};
 fn sharded() -> Setup {
     Setup::new()
         .set("num.shards", "3")
-        .set("chiplog.active.shards", "3")
 }
 
 /// Asserts that `bytes` took at least the time of their rate, except for the first `free_s` seconds.

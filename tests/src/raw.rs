@@ -398,17 +398,6 @@ pub fn produce_to(node: &mut Connection, topic: &str, records: &[u8]) -> io::Res
     Ok((response.i16(), response.i64()))
 }
 
-/// Sets a dynamic default of all brokers, and returns the error code.
-pub fn set_broker_default(node: &mut Connection, key: &str, value: &str) -> io::Result<i16> {
-    const INCREMENTAL_ALTER_CONFIGS: i16 = 44;
-    let resource = Body::new().i32(1).i8(4).string("").i32(1);
-    let body = resource.string(key).i8(0).string(value).i8(0);
-    let mut response = node.try_ask(INCREMENTAL_ALTER_CONFIGS, 0, &body)?;
-    response.i32(); // throttle time
-    assert_eq!(response.i32(), 1, "one resource");
-    Ok(response.i16())
-}
-
 /// The end offset of partition 0 of `topic`.
 pub fn end_offset(node: &mut Connection, topic: &str) -> i64 {
     try_end_offset(node, topic, 0).expect("ListOffsets has no error")

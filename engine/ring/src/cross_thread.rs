@@ -106,15 +106,11 @@ impl RuntimeNotifier {
     /// sleep.
     pub(crate) fn may_sleep(&self) -> bool {
         self.sleeping.store(true, Ordering::SeqCst);
-        let quiet = !self.has_woken();
+        let quiet = !self.pending.load(Ordering::SeqCst);
         if !quiet {
             self.awake();
         }
         quiet
-    }
-
-    pub(crate) fn has_woken(&self) -> bool {
-        self.pending.load(Ordering::SeqCst)
     }
 
     /// The owner is awake and calls [`take_woken`](Self::take_woken) itself.

@@ -198,11 +198,6 @@ pub fn tasks_spawned() -> u64 {
     with_core(|core| core.tasks_spawned.get())
 }
 
-/// Whether all tasks but the calling one wait for the kernel, for a timer, or for a wake that has not come yet.
-pub fn is_idle() -> bool {
-    with_core(|core| !core.has_ready() && !core.notifier.has_woken())
-}
-
 /// Not generic, so that it is compiled once.
 fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()>>>) {
     with_core(|core| {
@@ -290,7 +285,10 @@ impl RuntimeState {
     /// Enters the kernel, sleeps if no task is ready, and marks the tasks as ready that the kernel,
     /// a timer or another thread has woken.
     fn enter_kernel(&self) {
-        let wait = if self.has_ready() || !self.notifier.may_sleep() {
+        let busy = !self.ready.borrow().is_empty()
+            || self.main_ready.get()
+            || !self.end_of_turn.borrow().is_empty();
+        let wait = if busy || !self.notifier.may_sleep() {
             IoDriverWaitTimeout::No
         } else {
             self.timers
@@ -307,12 +305,6 @@ impl RuntimeState {
         self.activity.end_turn(ended - began);
         self.fire_timers();
         self.wake_from_outside();
-    }
-
-    fn has_ready(&self) -> bool {
-        !self.ready.borrow().is_empty()
-            || self.main_ready.get()
-            || !self.end_of_turn.borrow().is_empty()
     }
 
     fn wake_from_outside(&self) {

@@ -55,13 +55,11 @@ pub mod timer;
 mod uring_setup;
 mod write;
 
-pub use activity::{
-    RuntimeBusyTime, RuntimeHeartbeat, busy_time, process_cpu_time, thread_cpu_time,
-};
+pub use activity::{RuntimeBusyTime, RuntimeHeartbeat, busy_time};
 pub use allocator::CachingAllocator;
 pub use disk::{DiskCallKind, MountedFileSystem, PendingWrite};
 pub use executor::{
-    Runtime, RuntimeOptions, is_idle, spawn, tasks_spawned, yield_now, yield_to_end_of_turn,
+    Runtime, RuntimeOptions, spawn, tasks_spawned, yield_now, yield_to_end_of_turn,
 };
 pub use file_map::MappedFile;
 pub use io_interface::KernelIoInterfaceKind;

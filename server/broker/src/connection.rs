@@ -1,8 +1,8 @@
 //! A client's connection: receives requests and sends the responses in the same order.
 //!
 //! Reading pauses while too many requests are in flight, while the shard's buffers exceed their memory limit,
-//! while a large request waits or is served, while another shard's mailbox is full, while partitions move between shards,
-//! or while the client has exceeded a quota.
+//! while a large request waits or is served, while another shard's mailbox is full, or while the client has
+//! exceeded a quota.
 //!
 //! A connection begins with the TLS handshake (`secure`) and the SASL login (`authentication`) that its listener
 //! requires, within the limits of `pending_logins`.
@@ -49,7 +49,6 @@ use crate::request::CloseReason;
 use crate::request::frame::FrameReader;
 use crate::request::response_queue::ResponseQueue;
 use crate::shard::memory_admission::LARGE_REQUEST_BYTES;
-use crate::shard::pause::Scope;
 use crate::shard::{Shard, ShardId};
 use crate::transport::{Transport, TransportError};
 
@@ -236,6 +235,12 @@ impl ClientConnection {
         }
     }
 
+    /// Whether another shard could continue: nothing is in progress, and no quota holds the connection.
+    fn may_move(&self, shard: &Shard) -> bool {
+        let is_held = self.throttle.planned_end().is_some() || shard.is_stopping();
+        self.is_idle() && !self.is_sending() && !is_held
+    }
+
     /// Returns the next shard, or `None` if the connection has ended.
     async fn read_requests(
         self: &Rc<Self>,
@@ -244,7 +249,7 @@ impl ClientConnection {
     ) -> Option<(ShardId, ReaderState)> {
         let mut frames = Vec::new();
         let mut priority = None;
-        let mut affinity = ShardAffinity::new(shard);
+        let mut affinity = ShardAffinity::default();
         let mut reader = FrameReader::new(shard.config.socket_request_max_bytes);
         let mut sasl = match self.reader_state.take() {
             Some(moved) => {
@@ -261,7 +266,8 @@ impl ClientConnection {
         loop {
             let received_at = ring::timer::now();
             if let Some(first) = frames.first().filter(|_| sasl.is_complete())
-                && let Some(to) = affinity.next_shard(shard, self, first, &mut priority).await
+                && self.may_move(shard)
+                && let Some(to) = affinity.next_shard(shard, first)
             {
                 let state = ReaderState {
                     requests: frames,
@@ -359,11 +365,6 @@ impl ClientConnection {
             Ok(head) => head,
             Err(reason) => return self.responses.reserve().close(reason),
         };
-        let scope = match head.api.pass {
-            Some(Pass::Produce) => Scope::Produce,
-            _ => Scope::All,
-        };
-        shard.pause.wait(scope).await;
         let weight = head.weight_bytes();
         if weight < LARGE_REQUEST_BYTES {
             let mut admitted = Admission::default();

@@ -39,7 +39,6 @@ use slab::Slab;
 pub(crate) use self::params::FORMAT_2_SINCE;
 use self::params::FetchParams;
 use self::read_changes::{SessionPart, ShardRead};
-pub(crate) use self::session_cache::MovedSession;
 use self::session_cache::SessionCache;
 use self::wait::{Fetch, Then};
 use crate::authorizer::RequestAuthorizer;

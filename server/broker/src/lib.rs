@@ -29,7 +29,6 @@ pub mod replica_fetcher;
 pub mod request;
 pub mod request_fields;
 pub mod shard;
-pub mod shard_moves;
 pub mod shard_requests;
 pub mod transaction;
 pub mod transactional_append;

@@ -15,7 +15,6 @@ mod admit_acks_all;
 mod advance_high_watermark;
 pub mod append_as_follower;
 mod append_as_leader;
-mod change_shard;
 pub(crate) mod changes;
 mod compaction;
 mod delete_records;
@@ -193,10 +192,20 @@ pub struct Partition {
 struct PartitionState {
     log: PartitionLogHolder,
     role: ReplicaRole,
-    status: Status,
+    reassignment: Reassignment,
+    min_insync_replicas: usize,
     /// The brokers that may join the in-sync replicas, with the epochs of their registrations.
     live_brokers: Rc<[(BrokerId, BrokerEpoch)]>,
+    /// `Some` while writes fail.
+    write_failures: Option<WriteFailures>,
+    /// As a follower the replica fetches nothing before this time.
+    fetches_from: Option<Instant>,
+    /// See [`Partition::assume_all_committed`].
+    possibly_committed_below: Offset,
     disk_waits: DiskOperations,
+    rejection: Option<LastAppendRejection>,
+    conversion: DownConversionSettings,
+    throttled: ReplicaThrottleFlags,
     arriving: ValidationQueue,
     writer: Writer,
     flusher: Flusher,
@@ -205,40 +214,14 @@ struct PartitionState {
     flush_wanted: bool,
     /// See [`Partition::release_space`].
     release_wanted: bool,
+    /// A timer for `flush.ms` is running.
+    flush_timer: bool,
     /// The log is being moved to another directory.
     moving: bool,
     /// Writes whose appends are acknowledged after a flush.
     unflushed: UnflushedWrites,
     appends: PendingAppends,
     fetches: WaitingFetches,
-}
-
-/// The part of the state that is plain values, and so goes with the partition to another shard.
-#[derive(Clone, Copy)]
-struct Status {
-    reassignment: Reassignment,
-    min_insync_replicas: usize,
-    /// `Some` while writes fail.
-    write_failures: Option<WriteFailures>,
-    /// As a follower the replica fetches nothing before this time.
-    fetches_from: Option<Instant>,
-    /// See [`Partition::assume_all_committed`].
-    possibly_committed_below: Offset,
-    rejection: Option<LastAppendRejection>,
-    conversion: DownConversionSettings,
-    throttled: ReplicaThrottleFlags,
-    /// A timer for `flush.ms` is running.
-    flush_timer: bool,
-}
-
-/// A partition that is on no shard, and for which nothing waits.
-pub(crate) struct Replica {
-    topic: Arc<str>,
-    key: TopicIdPartition,
-    restoration: restoration::Restoration,
-    log: PartitionLogHolder,
-    role: ReplicaRole,
-    status: Status,
 }
 
 impl Partition {
@@ -261,51 +244,37 @@ impl Partition {
         let (start, end) = (log.local_start_offset(), log.log_end_offset());
         let high_watermark = opening.high_watermark.unwrap_or(start).clamp(start, end);
         let min_insync_replicas = settings.min_insync_replicas;
-        let replica = Replica {
-            topic: opening.topic,
-            key,
-            restoration: restoration::Restoration::of(metadata),
+        let counters = TopicCounters::of(key.topic_id);
+        let state = PartitionState {
             log: PartitionLogHolder::new(log),
             role: role::role_of(me, metadata, high_watermark, end, min_insync_replicas),
-            status: Status {
-                reassignment: Reassignment::of(metadata),
-                min_insync_replicas,
-                write_failures: None,
-                fetches_from: None,
-                possibly_committed_below: Offset::ZERO,
-                rejection: None,
-                conversion: settings.conversion,
-                throttled: ReplicaThrottleFlags::new(&settings.throttled, &key),
-                flush_timer: false,
-            },
-        };
-        Partition::new(replica, log_writer)
-    }
-
-    fn new(replica: Replica, log_writer: Rc<LogWriter>) -> Rc<Partition> {
-        let counters = TopicCounters::of(replica.key.topic_id);
-        let state = PartitionState {
-            log: replica.log,
-            role: replica.role,
-            status: replica.status,
+            min_insync_replicas,
+            reassignment: Reassignment::of(metadata),
             live_brokers: Rc::default(),
+            write_failures: None,
+            fetches_from: None,
+            possibly_committed_below: Offset::ZERO,
             disk_waits: DiskOperations::default(),
+            rejection: None,
+            conversion: settings.conversion,
+            throttled: ReplicaThrottleFlags::new(&settings.throttled, &key),
             arriving: ValidationQueue::default(),
             writer: Writer::default(),
             flusher: Flusher::default(),
             cleaner: Cleaner::default(),
             flush_wanted: false,
             release_wanted: false,
+            flush_timer: false,
             moving: false,
             unflushed: UnflushedWrites::default(),
             appends: PendingAppends::new(counters.clone()),
             fetches: WaitingFetches::default(),
         };
         Rc::new(Partition {
-            topic: replica.topic,
-            key: replica.key,
+            topic: opening.topic,
+            key,
             counters,
-            restoration: replica.restoration,
+            restoration: restoration::Restoration::of(metadata),
             state: RefCell::new(state),
             log_writer,
             changed: LocalNotify::new(),
@@ -317,9 +286,9 @@ impl Partition {
     /// Applies changed settings of the topic.
     pub fn configure(&self, settings: &TopicSettings) {
         let mut state = self.state.borrow_mut();
-        state.status.min_insync_replicas = settings.min_insync_replicas;
-        state.status.conversion = settings.conversion;
-        state.status.throttled = ReplicaThrottleFlags::new(&settings.throttled, &self.key);
+        state.min_insync_replicas = settings.min_insync_replicas;
+        state.conversion = settings.conversion;
+        state.throttled = ReplicaThrottleFlags::new(&settings.throttled, &self.key);
         state.log.set_config(settings.log.clone());
         // The end of tiering raises the log start, and old clients may be refused now.
         state.fetches.mark_changed();
@@ -366,7 +335,7 @@ impl Partition {
 
     /// Whether and how records are converted for old clients.
     pub fn conversion(&self) -> DownConversionSettings {
-        self.state.borrow().status.conversion
+        self.state.borrow().conversion
     }
 
     /// The offset below which all records are committed, as far as this node knows.

@@ -69,16 +69,9 @@ impl ReplicaRoleChangeListener for FetcherHook {
 impl ReplicaFetcherManager {
     /// The records by which a followed partition was behind its leader's high watermark after the last response.
     pub fn lag_of(&self, key: &TopicIdPartition) -> i64 {
-        self.find(key).map_or(0, |it| it.lag.get())
-    }
-
-    /// Whether a fetcher has the partition, and does nothing else with it than fetch.
-    pub(crate) fn is_fetching(&self, key: &TopicIdPartition) -> bool {
-        (self.find(key)).is_some_and(|it| it.activity.get() == fetch_state::Activity::Fetching)
-    }
-
-    pub(crate) fn on_moved_away(&self, key: &TopicIdPartition) {
-        (self.stop(key)).inspect(|it| it.needs_new_connection.set(true));
+        let by_partition = self.by_partition.borrow();
+        let lag = |it: &Rc<ReplicaFetcher>| Some(it.replicas.borrow().get(key)?.lag.get());
+        by_partition.get(key).and_then(lag).unwrap_or(0)
     }
 
     /// The fetches a second of the slowest fetcher that has partitions.
@@ -92,11 +85,6 @@ impl ReplicaFetcherManager {
             .reduce(f64::min)
     }
 
-    fn find(&self, key: &TopicIdPartition) -> Option<Rc<fetch_state::FollowedPartition>> {
-        let fetcher = self.by_partition.borrow().get(key)?.clone();
-        fetcher.replicas.borrow().get(key).cloned()
-    }
-
     fn start(&self, shard: &Rc<Shard>, leader: BrokerId, partition: &Rc<Partition>) {
         let mut by_leader = self.by_leader.borrow_mut();
         let fetcher = by_leader.entry(leader).or_insert_with(|| {
@@ -108,8 +96,8 @@ impl ReplicaFetcherManager {
         fetcher.add(partition.clone());
     }
 
-    fn stop(&self, key: &TopicIdPartition) -> Option<Rc<ReplicaFetcher>> {
+    fn stop(&self, key: &TopicIdPartition) {
         let fetcher = self.by_partition.borrow_mut().remove(key);
-        fetcher.inspect(|it| it.remove(key))
+        fetcher.inspect(|it| it.remove(key));
     }
 }

@@ -13,7 +13,6 @@ pub(crate) mod memory_admission;
 pub mod messaging;
 pub mod partition_lifecycle;
 mod partition_ownership;
-pub mod pause;
 pub mod role_change_hooks;
 pub(crate) mod routes;
 pub mod services;
@@ -79,7 +78,6 @@ pub struct Shard {
     pub outbox: Rc<ShardOutbox>,
     /// Admits large requests.
     pub admission: MemoryQueue,
-    pub pause: pause::Pause,
     pub quotas: Rc<ShardQuotas>,
     pub isr_changes: ProposedIsrChanges,
     pub(crate) acl_cache: AclCache,
@@ -132,7 +130,6 @@ impl Shard {
             config: config.clone(),
             outbox,
             admission: MemoryQueue::default(),
-            pause: pause::Pause::default(),
             quotas: Rc::new(quotas),
             isr_changes: ProposedIsrChanges::default(),
             acl_cache: AclCache::default(),
@@ -355,10 +352,6 @@ impl Shard {
 
     pub fn partitions(&self) -> Vec<Rc<Partition>> {
         self.partitions.borrow().values().cloned().collect()
-    }
-
-    pub fn partition_count(&self) -> usize {
-        self.partitions.borrow().len()
     }
 
     /// Whether the shard rejects new work.

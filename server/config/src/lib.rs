@@ -148,8 +148,6 @@ pub struct ServerConfig {
 
     /// `num.shards`; `None` is one for each core.
     pub num_shards: Option<usize>,
-    /// `chiplog.active.shards`; `None` lets the load decide.
-    pub active_shards: Option<usize>,
     /// `chiplog.pin.shards`.
     pub pin_shards: ShardPinningMode,
     /// `chiplog.io`; `None` chooses the best available interface.

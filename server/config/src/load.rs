@@ -410,7 +410,6 @@ fn build(
         log_dirs,
         metadata_log: MetadataLogSettings::of(v),
         num_shards: v.whole_if_set("num.shards").map(|shards| shards as usize),
-        active_shards: (v.whole_if_set("chiplog.active.shards")).map(|shards| shards as usize),
         pin_shards: pin_shards(v),
         kernel_interface: kernel_interface(v),
         inline_segment_writes: matches!(v.value("chiplog.segment.writes"), ConfigValue::Text(how) if how == "inline"),
@@ -558,6 +557,16 @@ mod tests {
         assert!(text.starts_with("control.plane.listener.name must be a listener name"));
         let text = rejected(&[member, ("replica.socket.timeout.ms", "100")]);
         assert!(text.starts_with("replica.socket.timeout.ms should always be at least"));
+    }
+
+    #[test]
+    fn the_former_setting_of_active_shards_is_ignored() {
+        let given = [("num.shards", "4"), ("chiplog.active.shards", "1")];
+        let config = ServerConfig::local(given).unwrap();
+        assert_eq!(config.num_shards, Some(4));
+        let warning = warnings::unknown_key("chiplog.active.shards");
+        assert!(config.warnings.contains(&warning), "{:?}", config.warnings);
+        assert!(warning.ends_with("is ignored."), "{warning}");
     }
 
     #[test]

@@ -32,7 +32,6 @@ mod waiters;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
@@ -69,7 +68,6 @@ pub struct SharedNodeState {
     pub config: Arc<ServerConfig>,
     /// The number of shards.
     pub shards: usize,
-    active_shards: AtomicUsize,
     /// Which shard owns each replica. Requests do not take this lock: shards have their own tables.
     placement: Mutex<ShardPlacementPlanner>,
     pub broker_id: BrokerId,
@@ -135,7 +133,6 @@ impl SharedNodeState {
         SharedNodeState {
             started_at: std::time::Instant::now(),
             shards,
-            active_shards: AtomicUsize::new(shards),
             placement: Mutex::new(ShardPlacementPlanner::new(config.node_id, shards)),
             broker_id: config.node_id,
             metadata_mode,
@@ -167,15 +164,6 @@ impl SharedNodeState {
             events: NodeReplicaEventCounters::default(),
             config: Arc::new(config),
         }
-    }
-
-    /// The number of shards that serve partitions, and the clients that produce or fetch (`server/active_shards`).
-    pub fn active_shards(&self) -> usize {
-        self.active_shards.load(Ordering::Relaxed)
-    }
-
-    pub fn set_active_shards(&self, count: usize) {
-        self.active_shards.store(count, Ordering::Relaxed);
     }
 
     /// Changes the placement, and returns the owners after that. Running shards do not learn of them: see

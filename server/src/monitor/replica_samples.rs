@@ -19,7 +19,7 @@ pub(super) fn add(
 ) {
     add_replica_manager(samples, node, &replicas.0);
     add_fetchers(samples, shards);
-    add_placement(samples, node, shards);
+    add_placement(samples, shards);
     let detail = node.config.http.metrics.detail;
     match detail {
         MetricsDetailLevel::Partition => {
@@ -82,17 +82,7 @@ fn add_replica_manager(
     );
 }
 
-fn add_placement(
-    samples: &mut MetricSamplesOfScrape,
-    node: &SharedNodeState,
-    shards: &[ShardStateMetricsSnapshot],
-) {
-    samples.add(MetricSeries::ActiveShards, &[], node.active_shards());
-    samples.add(
-        MetricSeries::ShardReplicaMoves,
-        &[],
-        node.events.shard_moves.get(),
-    );
+fn add_placement(samples: &mut MetricSamplesOfScrape, shards: &[ShardStateMetricsSnapshot]) {
     for (number, shard) in shards.iter().enumerate() {
         let (labels, online) = ([number.into()], shard.replicas.iter().flatten());
         let leaders = online.clone().filter(|it| it.leader.is_some());

@@ -86,7 +86,6 @@ impl NodeHealthAndMetricsSource {
         node: &SharedNodeState,
     ) -> Result<(), ShardUnresponsiveError> {
         let (image, settings) = (node.published.image(), &node.config.http.metrics);
-        let moves = node.events.shard_moves.get();
         let mut replicas = HostedReplicasForMetrics::list(node, &image);
         let mut keys = replicas.keys_by_shard(node.shards);
         let copies = self.run_on_shards(|number| {
@@ -99,10 +98,6 @@ impl NodeHealthAndMetricsSource {
         })?;
         if copies.is_empty() {
             return Ok(());
-        }
-        if node.events.shard_moves.get() != moves {
-            // Replicas were looked for on their former shards.
-            return self.add_running_node(samples, node);
         }
         let (shards, counters): (Vec<_>, Vec<_>) = copies.into_iter().unzip();
         shard_counters::add_samples(

@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use coordinator::share::state::Refusal;
 use coordinator::share::window::Demand;
@@ -20,8 +19,6 @@ use super::{Settings, SharePartitions};
 
 /// The partitions that are opened or read before other tasks get a turn.
 const PARTITIONS_PER_TURN: usize = 256;
-/// A fetch looks for a partition again after this time, if that has to move first.
-const MOVE_WAIT: Duration = Duration::from_millis(100);
 
 /// A partition with records or an error.
 pub type Fetched = (TopicIdPartition, Result<Delivery, Refusal>);
@@ -75,7 +72,6 @@ impl ShardRequest for Acquire {
 impl Acquire {
     async fn run(&mut self, shard: &Rc<Shard>) -> Vec<Fetched> {
         let (mut fetched, mut shares) = (Vec::new(), Vec::new());
-        self.leave_out_moved(shard);
         for (step, key) in self.partitions.iter().enumerate() {
             match self.open(shard, key) {
                 Ok(share) => shares.push(share),
@@ -104,23 +100,6 @@ impl Acquire {
             yield_after(step).await;
         }
         fetched
-    }
-
-    /// The locks of a share partition cannot move, so its partition should be at home first. The session activates all
-    /// shards for that (`active_shards`). Until then the partitions keep their marks.
-    fn leave_out_moved(&mut self, shard: &Shard) {
-        let count = self.partitions.len();
-        let are_all_active = shard.node.active_shards() == shard.count();
-        self.partitions.retain(|key| {
-            shard.owner(key) == shard.id && (are_all_active || shard.home(key) == shard.id)
-        });
-        if self.partitions.len() < count {
-            let session = self.session.clone();
-            ring::spawn(async move {
-                ring::timer::sleep(MOVE_WAIT).await;
-                session.wake();
-            });
-        }
     }
 
     fn open(

@@ -16,7 +16,7 @@ use crate::metrics_page::MetricsPage;
 const CREATE_PARTITIONS: i16 = 37;
 
 /// Waits until the shards have these numbers of leaders and of replicas, each in ascending order.
-pub fn wait_for_placement(node: &Node, leaders: &[usize], replicas: &[usize]) {
+fn wait_for_placement(node: &Node, leaders: &[usize], replicas: &[usize]) {
     let mut reported: [Vec<usize>; 2] = Default::default();
     reach_in_steps(POLL, "the shards have their partitions", SOON, || {
         let page = MetricsPage::of(node);
@@ -36,12 +36,12 @@ pub fn wait_for_placement(node: &Node, leaders: &[usize], replicas: &[usize]) {
 }
 
 /// The even shares of `count`, in ascending order.
-pub fn shares(count: usize, shards: usize) -> Vec<usize> {
+fn shares(count: usize, shards: usize) -> Vec<usize> {
     (0..shards).map(|shard| (count + shard) / shards).collect()
 }
 
 /// Appends one record with acks=all, and returns the error code.
-pub fn append(client: &mut Connection, topic: &str, partition: i32) -> i16 {
+fn append(client: &mut Connection, topic: &str, partition: i32) -> i16 {
     let head = Body::new().i16(-1).i16(-1).i32(30_000).i32(1).string(topic);
     let request = head.i32(1).i32(partition).bytes(&batch(&[b"record"]));
     let mut response = client.ask(PRODUCE, 7, &request);
@@ -66,7 +66,7 @@ fn delete(node: &Node, topic: &str) {
 
 #[test]
 fn producers_move_to_their_partitions_but_not_all_to_one_shard() {
-    let node = standalone(&[("num.shards", "2"), ("chiplog.active.shards", "2")]);
+    let node = standalone(&[("num.shards", "2")]);
     node.create_topic("t", 2);
     let moves = || MetricsPage::of(&node).sum("chiplog_shard_connection_moves_total", &[]);
     let mut appended = [0; 2];
@@ -184,7 +184,6 @@ fn three_brokers_of_six_shards_are_even_through_reassignments_and_a_restart() {
         brokers: BrokerKind::Chiplog.with_ids(1..=3),
         settings: &[
             ("num.shards", "6"),
-            ("chiplog.active.shards", "6"),
             ("auto.leader.rebalance.enable", "false"),
             ("replica.fetch.backoff.ms", "50"),
             ("zookeeper.session.timeout.ms", "60000"),

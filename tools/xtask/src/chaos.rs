@@ -23,11 +23,10 @@ usage: cargo xtask chaos [options]
   --flush 1            all topics have flush.messages=1, so that power-all may lose nothing
   --mixed 1            producers with acks=1 work too, and may lose records only with a leader
   --unclean 1          all topics have unclean.leader.election.enable=true
-  --moves 1            partitions move between shards twice a second; no share groups work
   --porcupine 1        Porcupine checks the history too; needs Go
   --acks 1             producers do not wait for followers: the checker should find lost records";
 
-const NUMBERS: [&str; 12] = [
+const NUMBERS: [&str; 11] = [
     "seed",
     "minutes",
     "rounds",
@@ -38,7 +37,6 @@ const NUMBERS: [&str; 12] = [
     "flush",
     "mixed",
     "unclean",
-    "moves",
     "porcupine",
 ];
 

@@ -27,10 +27,7 @@ impl BenchScenarioRunner<'_> {
     /// Runs the scenario for each build of chiplog. Each run has a new topic, which may be placed differently.
     pub(super) fn shards(&mut self) -> Result<()> {
         let options = self.options;
-        let settings = format!(
-            "num.shards={0}\nchiplog.active.shards={0}\n",
-            options.shards
-        );
+        let settings = format!("num.shards={}\n", options.shards);
         let load = workloads::load(ReplicatedMax, options, 0.0);
         for side in options.broker_sides().filter(|side| !side.is_kafka()) {
             let cluster = ThreeBrokerBenchCluster::start(side, options, &self.dir, &settings)?;

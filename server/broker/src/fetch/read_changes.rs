@@ -159,18 +159,6 @@ impl Fetches {
         }
     }
 
-    /// Partitions have left this shard. No part pushes before its fetch has found their new owners and read again.
-    pub(crate) fn detach_moved(&self, shard: &Shard) {
-        for part in self.parts.borrow_mut().values_mut() {
-            part.changes.needed.set(None);
-            for slot in 0..part.slots.len() {
-                if (part.slots[slot].wanted).is_some_and(|it| !shard.owns(&it.partition.key)) {
-                    part.detach(slot as u32);
-                }
-            }
-        }
-    }
-
     pub(super) fn end_part(&self, session: u64) {
         self.parts.borrow_mut().remove(&session);
     }

@@ -219,20 +219,6 @@ impl Session {
         self.named = keys;
     }
 
-    /// Finds the partitions that have moved to other shards during a fetch. Rejected ones stay rejected.
-    pub fn follow_owners(&mut self, shard: &Shard) {
-        if self.routes_version == shard.routes_version() {
-            return;
-        }
-        for (_, topic) in &mut self.topics {
-            topic.route = topic.route.clone().map(|it| shard.route_again(it));
-        }
-        let routed = self.entries.iter().filter(|(_, it)| it.slot.is_some());
-        for key in Vec::from_iter(routed.map(|(key, _)| key as u32)) {
-            self.route_entry(shard, key, false);
-        }
-    }
-
     fn route_entry(&mut self, shard: &Shard, key: u32, is_named: bool) {
         let entry = &self.entries[key as usize];
         let found =

@@ -1,6 +1,6 @@
 //! The fetch sessions of one shard's connections, with their ids, epochs and limits (KIP-227).
 //!
-//! A session moves with its connection. A client that reconnects to another shard creates a new one, as after an eviction.
+//! A client that reconnects to another shard creates a new one, as after an eviction.
 //! Followers have room of their own, so consumers cannot evict their sessions.
 //!
 //! Invariants: the epoch of a session counts its fetches, and a fetch with another epoch is rejected. A running fetch has
@@ -16,15 +16,12 @@ use node::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
 use protocol::error::ErrorCode;
 use protocol::messages::fetch::in_frame::FetchRequest;
 use security::principal::KafkaPrincipal;
-use slab::Slab;
 
 use super::Fetches;
 use super::params::{INITIAL_EPOCH, SessionClaim};
 use super::session::Session;
-use super::session_topic::{Topic, TopicName};
 use crate::request::ApiRequest;
-use crate::shard::{STEPS_MAX, Shard};
-use crate::shard_requests::fetch_records::PartitionToFetch;
+use crate::shard::Shard;
 
 /// A session that was used within this time is only evicted for a larger one.
 const EVICTION_AFTER: Duration = Duration::from_secs(120);
@@ -45,7 +42,6 @@ pub struct SessionCache {
 #[derive(Default)]
 struct Room {
     slots_max: usize,
-    partitions_max: usize,
     sessions: usize,
     partitions: usize,
 }
@@ -72,15 +68,6 @@ pub struct OpenSession {
     fetches: Weak<Fetches>,
 }
 
-/// A session on its way to another shard.
-pub struct MovedSession {
-    claim: SessionClaim,
-    owner: Option<KafkaPrincipal>,
-    topics: Slab<TopicName>,
-    /// With the keys of their topics, in the order in which they get room in a response.
-    partitions: Vec<(u32, PartitionToFetch)>,
-}
-
 impl Fetches {
     /// Takes the session that a request continues, or begins a new one.
     pub(super) fn open(
@@ -95,7 +82,9 @@ impl Fetches {
             cache.resume(claim, &owner, ring::timer::now())?
         } else {
             cache.close(std::mem::take(&mut claim.id), &request.principal);
-            cache.new_session(shard, self)
+            cache.count += 1;
+            let number = cache.count * shard.count() as u64 + shard.id.0 as u64;
+            Session::new(Rc::downgrade(self), number, shard.routes_version())
         };
         Ok(OpenSession {
             claim,
@@ -103,35 +92,6 @@ impl Fetches {
             session: Some(session),
             fetches: Rc::downgrade(self),
         })
-    }
-
-    /// Ends a session here whose client continues on another shard. A very large one is not returned.
-    pub(crate) fn take_session(&self, id: i32, client: &KafkaPrincipal) -> Option<MovedSession> {
-        let mut cache = self.cache.borrow_mut();
-        let cached = cache.close(id, client)?;
-        let session = cached.session.filter(|it| it.size <= 4 * STEPS_MAX)?;
-        let mut entries = Vec::from_iter(session.entries.iter().map(|(_, it)| it));
-        entries.sort_unstable_by_key(|it| it.place);
-        let name = |(key, it): (usize, &Topic)| (key, it.requested.clone());
-        Some(MovedSession {
-            claim: cached.claim,
-            owner: cached.owner,
-            topics: session.topics.iter().map(name).collect(),
-            partitions: entries.iter().map(|it| (it.topic, it.wanted)).collect(),
-        })
-    }
-
-    /// Continues it with the same id and epoch, if there is room. Its next fetch reads all partitions.
-    pub(crate) fn adopt_session(self: &Rc<Self>, shard: &Shard, moved: MovedSession) {
-        let mut cache = self.cache.borrow_mut();
-        let mut session = cache.new_session(shard, self);
-        let add = |(key, name)| (key, session.add_topic(shard, name));
-        let new_keys: Slab<u32> = moved.topics.into_iter().map(add).collect();
-        for (topic, wanted) in moved.partitions {
-            session.add_entry(new_keys[topic as usize], wanted);
-        }
-        let id = cache.add(moved.claim, moved.owner, session.size, ring::timer::now());
-        cache.put_back(id, Some(session));
     }
 }
 
@@ -205,7 +165,7 @@ impl SessionCache {
         let count = i32::MAX / shard.count() as i32 - 1;
         let first = shard.id.0 as i32 * count + 1;
         // Each shard of a follower has a session, so those on a shard do not get fewer with more shards.
-        SessionCache::new([slots; 2], first..first + count)
+        SessionCache::new([slots.div_ceil(shard.count()), slots], first..first + count)
     }
 
     fn new(slots_max: [usize; 2], ids: Range<i32>) -> SessionCache {
@@ -213,24 +173,11 @@ impl SessionCache {
             by_id: HashMap::new(),
             rooms: slots_max.map(|slots_max| Room {
                 slots_max,
-                partitions_max: PARTITIONS_MAX,
                 ..Room::default()
             }),
             count: 0,
             ids: (ids.clone(), ids.end - 1),
         }
-    }
-
-    fn new_session(&mut self, shard: &Shard, fetches: &Rc<Fetches>) -> Box<Session> {
-        // The active shards have the sessions of nearly all consumers.
-        let active = Some(shard.node.active_shards()).filter(|it| shard.id.0 < *it);
-        let (room, sharing) = (&mut self.rooms[0], active.unwrap_or(shard.count()));
-        let slots = shard.config.max_incremental_fetch_session_cache_slots;
-        room.slots_max = slots.div_ceil(sharing);
-        room.partitions_max = PARTITIONS_MAX * shard.count() / sharing;
-        self.count += 1;
-        let number = self.count * shard.count() as u64 + shard.id.0 as u64;
-        Session::new(Rc::downgrade(fetches), number, shard.routes_version())
     }
 
     fn resume(
@@ -262,13 +209,14 @@ impl SessionCache {
         }
     }
 
-    fn close(&mut self, id: i32, client: &KafkaPrincipal) -> Option<Cached> {
-        let owner = self.by_id.get(&id)?.owner.as_ref();
-        let is_own = owner.is_none_or(|it| it == client);
-        is_own.then(|| self.remove(id))?
+    fn close(&mut self, id: i32, client: &KafkaPrincipal) {
+        let is_own = |it: &Cached| it.owner.as_ref().is_none_or(|it| it == client);
+        if self.by_id.get(&id).is_some_and(is_own) {
+            self.remove(id);
+        }
     }
 
-    /// Returns the id of the session, or 0 if there is no room. One that has moved here keeps its id, if that is free.
+    /// Returns the id of the session, or 0 if there is no room.
     fn add(
         &mut self,
         mut claim: SessionClaim,
@@ -280,13 +228,11 @@ impl SessionCache {
             log_full("a client gets no fetch session");
             return 0;
         }
-        if claim.id == 0 || self.by_id.contains_key(&claim.id) {
             let (range, last) = &mut self.ids;
             let mut after_last = (*last + 1..range.end).chain(range.clone());
             let unused = after_last.find(|it| !self.by_id.contains_key(it));
             *last = unused.expect("a shard has more ids than sessions");
             (claim.id, claim.epoch) = (*last, 1);
-        }
         let cached = Cached {
             claim,
             owner,
@@ -310,7 +256,7 @@ impl SessionCache {
             self.evict(id);
         }
         let room = &self.rooms[usize::from(is_follower)];
-        if room.partitions + size > room.partitions_max {
+        if room.partitions + size > PARTITIONS_MAX {
             return false;
         }
         if room.sessions < room.slots_max {
@@ -330,7 +276,7 @@ impl SessionCache {
         };
         let room = &mut self.rooms[usize::from(cached.claim.is_follower)];
         room.partitions += size - std::mem::replace(&mut cached.size, size);
-        room.partitions <= room.partitions_max
+        room.partitions <= PARTITIONS_MAX
     }
 
     fn evict(&mut self, id: i32) {
@@ -338,11 +284,11 @@ impl SessionCache {
         self.remove(id);
     }
 
-    fn remove(&mut self, id: i32) -> Option<Cached> {
-        self.by_id.remove(&id).inspect(|cached| {
+    fn remove(&mut self, id: i32) {
+        if let Some(cached) = self.by_id.remove(&id) {
             let room = &mut self.rooms[usize::from(cached.claim.is_follower)];
             (room.sessions, room.partitions) = (room.sessions - 1, room.partitions - cached.size);
-        })
+        }
     }
 }
 

@@ -95,7 +95,6 @@ impl Fetches {
     fn begin_round(self: &Rc<Self>, shard: &Rc<Shard>, key: usize, attempt: ReadAttempt) {
         let mut running = self.running.borrow_mut();
         let (fetch, mut own) = (&mut running[key], None);
-        fetch.session.follow_owners(shard);
         // One of several shards is expected to contribute only its share.
         let shares = fetch.session.shard_count().max(1);
         let appends = fetch.linger().map_or(0, |(_, missing)| missing);
@@ -186,11 +185,6 @@ impl Fetches {
         if (self.running.borrow().get(id.key)).is_some_and(|it| it.id == id) {
             self.resume(shard, id.key);
         }
-    }
-
-    pub(crate) fn wake_all(self: &Rc<Self>, shard: &Rc<Shard>) {
-        let all = Vec::from_iter(self.running.borrow().iter().map(|(_, it)| it.id));
-        all.into_iter().for_each(|id| self.wake(shard, id));
     }
 
     fn resume(self: &Rc<Self>, shard: &Rc<Shard>, key: usize) {

@@ -38,7 +38,7 @@ impl Partition {
     /// Records that an append was rejected before it reached the log.
     pub fn on_rejected(&self, error: ErrorCode) {
         let at = ring::timer::now();
-        self.state.borrow_mut().status.rejection = Some(LastAppendRejection { error, at });
+        self.state.borrow_mut().rejection = Some(LastAppendRejection { error, at });
     }
 
     fn log_too_few(&self, leader: &Leader) {
@@ -65,7 +65,7 @@ impl Partition {
 impl PartitionState {
     /// The outcome of an append that the log did not store.
     pub(super) fn outcome_of(&self, error: &AppendError, now: Instant) -> AppendOutcome {
-        match (error, self.status.rejection) {
+        match (error, self.rejection) {
             (AppendError::OutOfOrderSequence { .. }, Some(rejection))
                 if now < rejection.at + REMEMBERED_FOR =>
             {

@@ -117,7 +117,7 @@ impl Partition {
         let Some(interval_ms) = state.log.in_use().flush_interval_ms() else {
             return;
         };
-        if std::mem::replace(&mut state.status.flush_timer, true) {
+        if std::mem::replace(&mut state.flush_timer, true) {
             return;
         }
         let interval = Duration::from_millis(interval_ms.max(0) as u64);
@@ -130,9 +130,9 @@ impl Partition {
         });
     }
 
-    pub(super) fn flush_by_time(self: &Rc<Self>) {
+    fn flush_by_time(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
-        state.status.flush_timer = false;
+        state.flush_timer = false;
         if state.log.get().is_some() {
             state.flush_wanted = true;
             drop(state);

@@ -31,9 +31,6 @@ pub struct LogWriter {
     in_flight: RefCell<InFlight>,
     added: LocalNotify,
     is_running: Cell<bool>,
-    /// The number of writes since the load was last measured, and the bytes of those that went to segments.
-    pub writes: Cell<usize>,
-    pub bytes: Cell<usize>,
     pub journals: Journals,
     /// Empty lists that the partitions use in turn.
     pub(super) spare_appends: Cell<Vec<CompletedAppend>>,
@@ -96,17 +93,14 @@ impl LogWriter {
             first_of(complete, added).await;
             ring::yield_to_end_of_turn().await;
             std::mem::swap(&mut partitions, &mut self.queued.borrow_mut());
-            self.writes.update(|it| it + partitions.len());
-            self.in_flight
-                .borrow_mut()
-                .start(&mut partitions, &self.bytes);
+            self.in_flight.borrow_mut().start(&mut partitions);
             self.journals.submit();
         }
     }
 }
 
 impl InFlight {
-    fn start(&mut self, partitions: &mut Vec<Rc<Partition>>, bytes: &Cell<usize>) {
+    fn start(&mut self, partitions: &mut Vec<Rc<Partition>>) {
         let (earlier, now_ms) = (self.groups.len(), clock::turn_ms());
         let mut partitions = partitions.drain(..);
         while let Some(partition) = partitions.next() {
@@ -114,7 +108,6 @@ impl InFlight {
             let Some(write) = partition.next_write(now_ms) else {
                 continue;
             };
-            bytes.update(|it| it + write.bytes());
             if !write.is_plain() {
                 ring::spawn(async move { partition.run_write(write).await });
                 continue;

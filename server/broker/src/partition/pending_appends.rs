@@ -148,11 +148,6 @@ impl PendingAppends {
         self.unwritten.is_empty() && self.uncommitted.is_empty() && self.rejected_by.is_none()
     }
 
-    /// When the oldest append was written that waits for followers.
-    pub(super) fn uncommitted_since(&self) -> Option<Instant> {
-        self.uncommitted.front().map(|it| it.written_at)
-    }
-
     /// Ends the waits for the high watermark whose deadline has passed.
     pub(super) fn expire(&mut self, now: Instant, completed: &mut Completed) {
         if self.rejected_by.is_some_and(|deadline| deadline <= now) {

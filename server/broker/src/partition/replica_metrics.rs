@@ -94,7 +94,7 @@ impl Partition {
                 in_sync: leader.isr().len(),
                 replicas: leader.replica_count(),
                 min_insync_replicas: leader.min_insync_replicas(),
-                reassignment: state.status.reassignment,
+                reassignment: state.reassignment,
             }),
         })
     }

@@ -12,7 +12,6 @@ use protocol::ids::{LeaderEpoch, Offset};
 
 use super::Partition;
 
-#[derive(Clone)]
 pub struct Restoration {
     /// See [`PartitionImage::restored_end`]. A KRaft broker's own, if its log has continued after the bucket.
     pub end: Cell<Option<Offset>>,

@@ -107,7 +107,7 @@ impl Partition {
             return;
         }
         if metadata.leader_epoch == epoch {
-            self.state.borrow_mut().status.reassignment = Reassignment::of(metadata);
+            self.state.borrow_mut().reassignment = Reassignment::of(metadata);
             let live_brokers = self.state.borrow().live_brokers.clone();
             self.on_replica_progress(|leader| {
                 leader.on_replicas_change(replicas_of(metadata));
@@ -209,7 +209,7 @@ impl PartitionState {
         };
         if metadata.leader == Some(me) {
             log.begin_leader_epoch(metadata.leader_epoch);
-            self.status.fetches_from = None;
+            self.fetches_from = None;
         }
         // A leader's last writes may still wait for their flush, and are reported later.
         let written = log.log_end_offset();
@@ -221,13 +221,13 @@ impl PartitionState {
         // Their records may have been truncated, so a later leadership must not acknowledge them.
         self.appends.end_wait_for_new_leader(completed);
         let (high_watermark, min_insync) =
-            (self.role.high_watermark(), self.status.min_insync_replicas);
+            (self.role.high_watermark(), self.min_insync_replicas);
         let mut next = role_of(me, metadata, high_watermark, log_end, min_insync);
         if let Some(leader) = next.leader_mut() {
             update_live_brokers(leader, &self.live_brokers);
         }
-        self.status.write_failures = None;
-        self.status.reassignment = Reassignment::of(metadata);
+        self.write_failures = None;
+        self.reassignment = Reassignment::of(metadata);
         self.advance(UNKNOWN_BYTES, completed, |role| role.become_next(next));
         match self.role.leader() {
             None if has_led && metadata.leader.is_some() => {

@@ -276,19 +276,6 @@ fn deleted_records_are_reported_once_every_replica_deleted_them() {
 }
 
 #[test]
-fn no_pause_begins_for_a_flush_that_no_append_waits_for() {
-    run(async |directory| {
-        let partition = open(directory, LogConfig::default(), &metadata(0, ME, &[ME]));
-        append(&partition, Acks::Leader).error().await;
-        partition.wait_until(|state| !state.is_writing()).await;
-        partition.flush_by_time();
-        assert!(partition.is_occupied(1));
-        partition.wait_until(|state| !state.is_writing()).await;
-        assert!(!partition.is_occupied(1));
-    });
-}
-
-#[test]
 fn a_late_compaction_does_not_start_on_a_log_in_use() {
     run(async |directory| {
         let partition = open(directory, LogConfig::default(), &metadata(0, ME, &[ME]));

@@ -29,8 +29,8 @@ impl Partition {
     pub fn is_throttled(&self) -> bool {
         let state = self.state.borrow();
         match state.role {
-            ReplicaRole::Leading(_) => state.status.throttled.leading,
-            ReplicaRole::Following(_) => state.status.throttled.following,
+            ReplicaRole::Leading(_) => state.throttled.leading,
+            ReplicaRole::Following(_) => state.throttled.following,
             ReplicaRole::Retired { .. } => false,
         }
     }
@@ -39,13 +39,13 @@ impl Partition {
     pub fn may_hold_back(&self, follower: BrokerId) -> bool {
         let state = self.state.borrow();
         let leader = state.role.leader();
-        state.status.throttled.leading && !leader.is_some_and(|it| it.isr().contains(&follower))
+        state.throttled.leading && !leader.is_some_and(|it| it.isr().contains(&follower))
     }
 
     /// Whether this node fetches nothing while it exceeds its limit.
     pub fn may_pause_fetching(&self) -> bool {
         let state = self.state.borrow();
         let is_late = matches!(&state.role, ReplicaRole::Following(it) if !it.is_caught_up());
-        state.status.throttled.following && is_late
+        state.throttled.following && is_late
     }
 }

@@ -42,8 +42,7 @@ impl Partition {
         let committed = log.local_start_offset()..self.high_watermark();
         let now = clock::now_ms();
         let disk = log.disk();
-        let high_watermark =
-            (committed.end).max(self.state.borrow().status.possibly_committed_below);
+        let high_watermark = (committed.end).max(self.state.borrow().possibly_committed_below);
         let truncate = move || {
             let (TruncationTarget::To(end) | TruncationTarget::BeginAt(end)) = truncation;
             if let Err(error) = set_aside(&mut log, end, high_watermark, now) {
@@ -67,8 +66,8 @@ impl Partition {
             TruncationTarget::BeginAt(_) => Offset::ZERO,
         };
         self.update(|state, completed| {
-            state.status.possibly_committed_below =
-                (state.status.possibly_committed_below).min(log.log_end_offset());
+            state.possibly_committed_below =
+                (state.possibly_committed_below).min(log.log_end_offset());
             state.log.take_back(log, sent_below);
             state.on_records_removed(completed);
             // Readers may wait for records that do not exist any more.
@@ -110,7 +109,7 @@ impl Partition {
     /// only copy of committed records, and after a crash its checkpoint of the high watermark does not cover them all.
     pub fn assume_all_committed(&self) {
         let end = self.log().map_or(Offset::ZERO, |log| log.log_end_offset());
-        self.state.borrow_mut().status.possibly_committed_below = end;
+        self.state.borrow_mut().possibly_committed_below = end;
     }
 
     /// Consumers may have read the `committed` records that are beyond the log's new `end`. Gaps of a compacted

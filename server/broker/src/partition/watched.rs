@@ -30,7 +30,7 @@ impl Partition {
     /// Includes the partition in the next check only if anything waits, or if its writes fail.
     pub fn watch_if_waiting(&self) {
         let state = self.state.borrow();
-        let is_idle = state.appends.is_empty() && state.status.write_failures.is_none();
+        let is_idle = state.appends.is_empty() && state.write_failures.is_none();
         match is_idle && !self.waits_for_disk() {
             true => drop(self.watch.take()),
             false => self.watch_deadlines(),

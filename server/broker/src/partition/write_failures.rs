@@ -17,18 +17,18 @@ pub(super) struct WriteFailures {
 impl Partition {
     /// The time between the first and the last failure, if no write has succeeded since the first one.
     pub fn unwritable_for(&self) -> Duration {
-        let failures = self.state.borrow().status.write_failures;
+        let failures = self.state.borrow().write_failures;
         failures.map_or(Duration::ZERO, |it| it.last.duration_since(it.first))
     }
 
     /// Lets the replica fetch from no leader for this time, unless it leads meanwhile.
     pub fn delay_fetching(&self, delay: Duration) {
-        self.state.borrow_mut().status.fetches_from = Some(ring::timer::now() + delay);
+        self.state.borrow_mut().fetches_from = Some(ring::timer::now() + delay);
     }
 
     /// The end of that delay, while it lasts.
     pub fn fetch_delay_end(&self) -> Option<Instant> {
-        let end = self.state.borrow().status.fetches_from;
+        let end = self.state.borrow().fetches_from;
         end.filter(|end| *end > ring::timer::now())
     }
 
@@ -36,7 +36,7 @@ impl Partition {
     pub fn fail_writes_for(&self, duration: Duration) {
         let first = ring::timer::now();
         let last = first + duration;
-        self.state.borrow_mut().status.write_failures = Some(WriteFailures { first, last });
+        self.state.borrow_mut().write_failures = Some(WriteFailures { first, last });
     }
 }
 
@@ -44,10 +44,10 @@ impl PartitionState {
     /// An append ended at this time.
     pub(super) fn on_written(&mut self, result: &Result<LogAppendInfo, AppendError>, at: Instant) {
         match result {
-            Ok(_) => self.status.write_failures = None,
+            Ok(_) => self.write_failures = None,
             Err(AppendError::WriteFailed(_)) => {
-                let first = self.status.write_failures.map_or(at, |it| it.first);
-                self.status.write_failures = Some(WriteFailures { first, last: at });
+                let first = self.write_failures.map_or(at, |it| it.first);
+                self.write_failures = Some(WriteFailures { first, last: at });
             }
             Err(_) => {}
         }

@@ -162,7 +162,8 @@ impl<'a> Checker<'a> {
 
     /// The same topic after a wait. Its right is not checked again.
     pub fn route_again<'t>(&self, mut topic: CheckedTopic<'t>) -> CheckedTopic<'t> {
-        topic.route = topic.route.map(|it| self.shard.route_again(it));
+        let again = |old: Rc<TopicRoute>| self.shard.route_by_id(old.id).unwrap_or(old);
+        topic.route = topic.route.map(again);
         topic
     }
 

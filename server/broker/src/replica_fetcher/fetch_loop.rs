@@ -24,7 +24,6 @@ use crate::outbound::connection::{BrokerConnection, CONNECT_TIMEOUT, OutboundErr
 use crate::outbound::endpoint::endpoint_of;
 use crate::partition::Partition;
 use crate::shard::Shard;
-use crate::shard::pause::Scope;
 
 /// How long a fetch waits for writes. Most take less, and then all partitions are fetched together.
 const WRITE_WAIT_MAX: Duration = Duration::from_millis(2);
@@ -61,8 +60,6 @@ pub(super) struct ReplicaFetcher {
     pub(super) ready: LocalNotify,
     /// Partitions were added since the last request.
     has_new_partitions: Cell<bool>,
-    /// Partitions have moved to other shards. The leader serves a new connection on its shard of the remaining ones.
-    pub(super) needs_new_connection: Cell<bool>,
     /// Notified when a partition is added.
     added: LocalNotify,
     /// There was a partition whose topic has no id, because the controller was older than topic ids.
@@ -107,7 +104,6 @@ impl ReplicaFetcher {
             ready: LocalNotify::new(),
             has_new_partitions: Cell::new(false),
             has_topics_without_id: Cell::new(false),
-            needs_new_connection: Cell::new(false),
             added: LocalNotify::new(),
             rate: RefCell::new(FetchRate::new(ring::timer::now())),
         })
@@ -164,8 +160,8 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Replicates over one connection, until no partition follows this leader, one has moved to another shard, or
-    /// a new one has waited too long for a response.
+    /// Replicates over one connection, until no partition follows this leader or a new one has waited too
+    /// long for a response.
     async fn replicate(
         self: &Rc<Self>,
         shard: &Rc<Shard>,
@@ -178,9 +174,8 @@ impl ReplicaFetcher {
             BrokerConnection::open(listeners, &endpoint, client_id, CONNECT_TIMEOUT).await?;
         connection.set_silence_timeout(SILENCE_MAX);
         let mut has_responded = false;
-        self.needs_new_connection.set(false);
         self.session.borrow_mut().on_failure(None);
-        while !self.replicas.borrow().is_empty() && !self.needs_new_connection.get() {
+        while !self.replicas.borrow().is_empty() {
             self.end_pauses();
             self.find_ranges(shard, &connection).await?;
             if !self.tiered.borrow().is_empty() {
@@ -214,7 +209,6 @@ impl ReplicaFetcher {
                 );
             }
             self.wait_for_writes().await;
-            shard.pause.wait(Scope::All).await;
         }
         Ok(())
     }

@@ -171,7 +171,7 @@ impl Shard {
         Ok(())
     }
 
-    pub(crate) fn add_partition(&self, partition: &Rc<Partition>) {
+    fn add_partition(&self, partition: &Rc<Partition>) {
         partition.set_live_brokers(&self.live_brokers.borrow());
         let former = (self.partitions.borrow_mut()).insert(partition.key, partition.clone());
         if former.is_none() {
@@ -179,7 +179,7 @@ impl Shard {
         }
     }
 
-    pub(crate) fn remove_partition(&self, key: &TopicIdPartition) -> Option<Rc<Partition>> {
+    fn remove_partition(&self, key: &TopicIdPartition) -> Option<Rc<Partition>> {
         let partition = self.partitions.borrow_mut().remove(key);
         partition.inspect(|it| it.counters.on_replica_closed())
     }

@@ -4,8 +4,7 @@
 //! offline. So where a shard knows no owner, no shard has a log.
 //!
 //! The metadata shard places and releases replicas, one change at a time: while it publishes an image, or in ZooKeeper
-//! mode while it serves a controller's request. An open partition can get another owner (`shard_moves`), so a task must not
-//! wait between finding an owner and sending its request there.
+//! mode while it serves a controller's request. An open partition never gets another owner.
 
 use std::rc::Rc;
 
@@ -13,7 +12,6 @@ use node::TopicIdPartition;
 use node::state::shard_placement::{ReplicasToPlaceOnShards, ShardPlacementPlanner};
 
 use super::{METADATA_SHARD, STEPS_MAX, Shard, ShardId};
-use crate::partition::Partition;
 
 impl Shard {
     /// Gives owners to the replicas that have none. When it returns, their logs may be opened.
@@ -45,16 +43,6 @@ impl Shard {
         self.owner_if_placed(key) == Some(self.id)
     }
 
-    /// The shard that owns a partition while all shards are active.
-    pub fn home(&self, key: &TopicIdPartition) -> ShardId {
-        self.owners.borrow().home_of(key).map_or(self.id, ShardId)
-    }
-
-    /// Keeps partitions on this shard until the result is dropped: for a task that looks them up after a wait.
-    pub fn keep(&self, keys: impl Iterator<Item = TopicIdPartition>) -> Vec<Rc<Partition>> {
-        keys.filter_map(|key| self.partition(&key)).collect()
-    }
-
     async fn change_placement(
         self: &Rc<Self>,
         steps: usize,
@@ -83,7 +71,7 @@ impl Shard {
         self.update_owners();
     }
 
-    pub(crate) fn update_owners(&self) {
+    fn update_owners(&self) {
         self.owners.replace(self.node.partition_owners());
         self.forget_routes();
     }

@@ -59,11 +59,6 @@ impl Shard {
         Some(route)
     }
 
-    /// The route of the same topic with the present owners, unless the topic was deleted.
-    pub(crate) fn route_again(&self, old: Rc<TopicRoute>) -> Rc<TopicRoute> {
-        self.route_by_id(old.id).unwrap_or(old)
-    }
-
     /// Changes when routes that were returned earlier may be wrong.
     pub fn routes_version(&self) -> u64 {
         self.routes.borrow().version

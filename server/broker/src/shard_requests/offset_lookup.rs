@@ -39,7 +39,6 @@ impl ShardRequest for ListOffsetsShardRequest {
     fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
         let (shard, isolation, deadline) = (shard.clone(), self.isolation, self.deadline);
         let gather = ResultCollector::new(self.partitions.len(), |results| done.put(results));
-        let kept = shard.keep(self.partitions.iter().map(|it| it.key));
         let there = shard.clone();
         let look_up = async move |slot, requested: OffsetLookup| {
             gather.put(slot, find(&there, &requested, isolation, deadline).await)
@@ -53,7 +52,6 @@ impl ShardRequest for ListOffsetsShardRequest {
                     false => look_up(slot, requested).await,
                 }
             }
-            drop(kept);
         });
     }
 }

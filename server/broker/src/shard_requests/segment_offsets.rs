@@ -25,7 +25,6 @@ pub async fn find_all(
     shard: Rc<Shard>,
     partitions: Vec<SegmentsQuery>,
 ) -> Vec<Result<Vec<Offset>, ErrorCode>> {
-    let _kept = shard.keep(partitions.iter().map(|it| it.key));
     let mut results = Vec::with_capacity(partitions.len());
     for requested in partitions {
         results.push(find(&shard, requested).await);

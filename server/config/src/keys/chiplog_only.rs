@@ -4,7 +4,7 @@ use protocol::config_key::ConfigKey;
 use protocol::config_key::ConfigType::{Boolean, Int, List, Long, Password, String as Text};
 use protocol::config_key::ConfigValidator::{Any, AtLeast, OneOf, OneOfAnyCase};
 
-use super::{CLUSTER_WIDE, READ_ONLY, row};
+use super::{READ_ONLY, row};
 
 /// The release with whose levels a node formats itself.
 const FORMAT_RELEASE_DEFAULT: &str = "4.3";
@@ -13,8 +13,6 @@ const FORMAT_RELEASE_DEFAULT: &str = "4.3";
 pub(super) const KEYS: &[ConfigKey] = &[
     row("num.shards", Int, None, AtLeast(1), READ_ONLY,
         "Threads that serve connections and partitions; one for every core if not set. At most 1,024 are used, or one for every core if that is more."),
-    row("chiplog.active.shards", Int, None, AtLeast(1), CLUSTER_WIDE,
-        "The number of shards that serve partitions, up to num.shards. If it is not set, the node uses as many as its load needs."),
     row("chiplog.pin.shards", Text, Some("auto"), OneOfAnyCase(&["auto", "true", "false"]), READ_ONLY,
         "Whether each shard stays on one CPU: with `auto` only where the node has its CPUs to itself."),
     row("chiplog.io", Text, Some("auto"), OneOf(&["auto", "io_uring", "epoll"]), READ_ONLY,

@@ -12,10 +12,6 @@ macro_rules! append_to {
             "Messages of a shard that waited because another shard's mailbox was full.";
         ShardConnectionMoves = counter("chiplog_shard_connection_moves_total"), [shard],
             "Connections that left a shard for the one that owns their partitions.";
-        ActiveShards = gauge("chiplog_active_shards"), [],
-            "Shards that serve partitions. Under a light load these are fewer than all.";
-        ShardReplicaMoves = counter("chiplog_shard_replica_moves_total"), [],
-            "Replicas that have moved from one shard to another.";
         ShardReplicas = gauge("chiplog_shard_replicas"), [shard],
             "Online replicas that a shard owns, with those that it leads.";
         ShardLeaders = gauge("chiplog_shard_leaders"), [shard],

@@ -17,8 +17,6 @@ pub struct NodeReplicaEventCounters {
     pub isr_expands: RareEventCounter,
     /// The times that this node became the leader of a partition.
     pub leaderships_taken: RareEventCounter,
-    /// Replicas that have moved to another shard.
-    pub shard_moves: RareEventCounter,
     /// Of a standalone node. Those of a cluster are in [`ZkControllerStatistics`].
     pub standalone_unclean_elections: RareEventCounter,
     /// 0 before the first success.

@@ -14,13 +14,7 @@ const CHUNKS: usize = 256;
 /// This number of a topic's consecutive partitions is in one chunk.
 const PARTITIONS_IN_A_RUN: u64 = 1024;
 
-type PartitionOwnerTableChunk = TrustedKeyMap<TopicIdPartition, Shards>;
-
-#[derive(Clone, Copy)]
-struct Shards {
-    owner: u16,
-    home: u16,
-}
+type PartitionOwnerTableChunk = TrustedKeyMap<TopicIdPartition, u32>;
 
 /// The numbers of the shards that own the replicas of this node.
 #[derive(Clone)]
@@ -34,11 +28,9 @@ impl Default for PartitionOwnerTable {
 }
 
 impl PartitionOwnerTable {
-    /// The first owner of a partition is also its home.
     pub(super) fn insert(&mut self, key: TopicIdPartition, shard: usize) {
-        let owner = u16::try_from(shard).expect("a shard's number has 16 bits");
-        let first = Shards { owner, home: owner };
-        self.chunk_mut(&key).entry(key).or_insert(first).owner = owner;
+        let shard = u32::try_from(shard).expect("num.shards has 32 bits");
+        self.chunk_mut(&key).insert(key, shard);
     }
 
     pub(super) fn remove(&mut self, key: &TopicIdPartition) {
@@ -51,12 +43,7 @@ impl PartitionOwnerTable {
 
     /// `None` if the node has no replica of the partition.
     pub fn shard_of(&self, key: &TopicIdPartition) -> Option<usize> {
-        self.0[chunk_of(key)].get(key).map(|it| it.owner.into())
-    }
-
-    /// The shard that owns the partition while all shards are active.
-    pub fn home_of(&self, key: &TopicIdPartition) -> Option<usize> {
-        self.0[chunk_of(key)].get(key).map(|it| it.home.into())
+        self.0[chunk_of(key)].get(key).map(|shard| *shard as usize)
     }
 
     /// Whether neither table has changed since one was cloned from the other.

@@ -1,5 +1,4 @@
-//! Gives each replica of this node its *home*: the shard that owns it while all are active (`server/active_shards`).
-//! Pure: the same calls give the same placement.
+//! Decides which shard owns each replica of this node. Pure: the same calls give the same placement.
 //!
 //! A new replica goes to the shard that has, in this order of importance,
 //! 1. the fewest of its topic's partitions with the same preferred leader,
@@ -14,10 +13,11 @@
 //!   allow, the partitions of a round go to one shard, and those of the next round to the next. With three
 //!   brokers, partitions 0 to 2 are on one shard of each, and 3 to 5 on the next.
 //!
-//! Invariant: a replica keeps its home until it is released. So removed replicas and other preferred leaders can
+//! Invariant: a replica keeps its shard until it is released. So removed replicas and other preferred leaders can
 //! leave shards uneven; new replicas fill the gaps, and the next start places all of them again.
 //!
-//! A formula of topic and partition would be uneven where one of N brokers leads every Nth partition.
+//! A formula of topic and partition would be uneven where one of N brokers leads every Nth partition. A move between
+//! shards would fail the requests that wait for the partition.
 
 #[cfg(test)]
 mod tests;
@@ -79,6 +79,7 @@ pub struct ShardPlacementPlanner {
     me: BrokerId,
     placed: BTreeMap<(Uuid, PartitionIndex), ReplicaPlacedOnShard>,
     counts: ReplicaCountsByShard,
+    /// The shards in `placed`.
     owners: PartitionOwnerTable,
 }
 
@@ -137,11 +138,6 @@ impl ShardPlacementPlanner {
                 self.owners.remove(key);
             }
         }
-    }
-
-    /// Another shard has taken a replica over. It is still counted for its home.
-    pub fn set_owner(&mut self, key: TopicIdPartition, shard: usize) {
-        self.owners.insert(key, shard);
     }
 
     pub fn owners(&self) -> PartitionOwnerTable {

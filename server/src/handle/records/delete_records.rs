@@ -68,7 +68,6 @@ async fn delete(
     deadline: Instant,
 ) -> Vec<Result<Offset, ErrorCode>> {
     let keys = Vec::from_iter(requested.iter().map(|(key, _)| *key));
-    let _kept = shard.keep(keys.iter().copied());
     let pending = Vec::from_iter(requested.into_iter().map(|(key, before)| {
         let task = async move |own: Rc<Shard>| {
             let partition = own.partition(&key).ok_or(ErrorCode::NotLeaderOrFollower)?;

@@ -152,7 +152,6 @@ impl ShardRequest for ApplyLeaderAndIsrShardRequest {
         let gather = ResultCollector::new(self.roles.len(), |results| done.put(results));
         let shard = shard.clone();
         ring::spawn(async move {
-            let _kept = shard.keep(self.roles.iter().map(|it| it.key));
             for (slot, role) in self.roles.iter().enumerate() {
                 let topic = &self.topics[role.at_topic];
                 let assigned = &topic.partitions[role.at];

@@ -79,7 +79,6 @@ const CLIENTS_IN_CLUSTER: &[&str] = &["--test-threads=1", "--skip=secured::", "-
 const WITH_CLUSTER: EnvVariable = ("CHIPLOG_TEST_CLUSTER", "1");
 const ALL_FAULTS: EnvVariable = ("CHIPLOG_CHAOS_FAULTS", "all");
 const PORCUPINE: EnvVariable = ("CHIPLOG_CHAOS_PORCUPINE", "1");
-const MOVES: EnvVariable = ("CHIPLOG_CHAOS_MOVES", "1");
 const MIXED_ACKS: EnvVariable = ("CHIPLOG_CHAOS_MIXED", "1");
 const UNCLEAN: EnvVariable = ("CHIPLOG_CHAOS_UNCLEAN", "1");
 /// The faults after which an unclean election is never needed, so that no committed record may be lost.
@@ -92,7 +91,7 @@ const FLUSH: EnvVariable = ("CHIPLOG_CHAOS_FLUSH", "1");
 /// The runs that a full check repeats under other KRaft controllers: the program, the value of `CHIPLOG_TEST_KRAFT`,
 /// arguments and more variables.
 const KRAFT_RUNS: &[(&str, &str, &[&str], &[EnvVariable])] = &[
-    (CHAOS, "3.9,three", &[], &[ALL_FAULTS, PORCUPINE, MOVES]),
+    (CHAOS, "3.9,three", &[], &[ALL_FAULTS, PORCUPINE]),
     (
         CHAOS,
         "chiplog,combined,dynamic",

@@ -64,7 +64,7 @@ pub fn shard_affinity_of(
     }
 }
 
-pub fn fetch_in(frame: &Bytes) -> Option<FetchRequest<'_>> {
+fn fetch_in(frame: &Bytes) -> Option<FetchRequest<'_>> {
     peek_body(ApiKey::Fetch, frame, FetchRequest::decode)
 }
 
