@@ -26,7 +26,6 @@ use crate::segment::active::ActiveSegment;
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs, Uuid};
-use ring::prefetch;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -133,35 +132,6 @@ impl Log {
     pub fn enqueue_checked(&mut self, append: QueuedAppend) -> Result<(), AppendError> {
         self.require_online()?;
         self.queue.push(append, self.config.queued_bytes_max)
-    }
-
-    /// Begins to load what an append reaches through pointers ([`ring::prefetch`]).
-    pub fn prefetch_for_append(&self) {
-        let active = &self.segments.active;
-        self.queue.prefetch();
-        prefetch::end(self.epochs.entries().last());
-        match self.journaling.attachment() {
-            Some(attachment) => prefetch::shared(&**attachment),
-            None => active.file.shared().prefetch(),
-        }
-        // Loads that begin together take no longer than one.
-        self.prefetch_for_finish();
-    }
-
-    /// The same for [`Log::finish_write`].
-    pub fn prefetch_for_finish(&self) {
-        let active = &self.segments.active;
-        (self.in_flight.iter()).for_each(|it| prefetch::value(&**it));
-        active.recent.prefetch();
-        if active.rule.is_entry_due() {
-            active.offset_index.prefetch();
-            active.time_index.prefetch();
-        }
-    }
-
-    /// The same for [`Log::read_tail`].
-    pub fn prefetch_for_read(&self) {
-        self.segments.active.recent.prefetch();
     }
 
     #[inline]

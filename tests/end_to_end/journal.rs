@@ -265,9 +265,7 @@ fn power_losses(file_system: &str, settings: &[(&str, &str)], rounds: u64) -> Op
         settings != SYNCED
             || (replays as u64, node.output().contains("lost here")) == (rounds, false)
     );
-    println!(
-        "{file_system} with {settings:?}: {rounds} power losses cost {lost} records"
-    );
+    println!("{file_system} with {settings:?}: {rounds} power losses cost {lost} records");
     Some(lost)
 }
 

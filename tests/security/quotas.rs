@@ -19,8 +19,7 @@ use self::requests::{ANONYMOUS, QuotaClient, fetch_body, set_quota};
 
 /// A node whose connections are spread over shards.
 fn sharded() -> Setup {
-    Setup::new()
-        .set("num.shards", "3")
+    Setup::new().set("num.shards", "3")
 }
 
 /// Asserts that `bytes` took at least the time of their rate, except for the first `free_s` seconds.

@@ -83,7 +83,6 @@ impl AllocatorThreadFreeLists {
         // SAFETY: the list owns the block, and `push` has written an address there.
         let next = unsafe { block.cast::<*mut u8>().read() };
         self.last[class].set(next);
-        crate::prefetch::line(next);
         self.bytes.update(|bytes| bytes - layout_of(class).size());
         Some(block)
     }

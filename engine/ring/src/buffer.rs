@@ -187,10 +187,6 @@ impl PooledBuffer {
         front.freeze()
     }
 
-    pub(crate) fn prefetch(&self) {
-        (self.0.iter()).for_each(|block| crate::prefetch::value(&**block));
-    }
-
     /// Pointer and length of the spare capacity, for the kernel.
     #[inline]
     pub(crate) fn spare_pointer(&mut self) -> (*mut u8, u32) {

@@ -6,7 +6,6 @@
 
 use crate::disk::MountedFileSystem;
 use crate::file::CacheState;
-use crate::prefetch;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -49,11 +48,6 @@ impl SharedFd {
 
     pub(crate) fn cache(&self) -> &CacheState {
         self.0.cache.get_or_init(Box::default)
-    }
-
-    #[inline]
-    pub(crate) fn prefetch(&self) {
-        prefetch::shared(&*self.0);
     }
 
     #[inline]

@@ -72,12 +72,6 @@ impl File {
         }
     }
 
-    /// See [`crate::prefetch`].
-    #[inline]
-    pub fn prefetch(&self) {
-        self.descriptor.prefetch();
-    }
-
     /// The file system that contains the file.
     #[inline]
     pub fn disk(&self) -> MountedFileSystem {

@@ -6,7 +6,6 @@
 
 use crate::buffer::PooledBuffer;
 use crate::descriptor::SharedFd;
-use crate::prefetch;
 use bytes::{Buf, Bytes};
 use smallvec::SmallVec;
 use std::cell::RefCell;
@@ -32,15 +31,6 @@ pub(crate) enum IoOperationResources {
 }
 
 impl IoOperationResources {
-    fn prefetch(&self) {
-        self.descriptor().prefetch();
-        match self {
-            Self::Buffer(_, buffer) => buffer.prefetch(),
-            Self::Gather(_, gather) => prefetch::value(&**gather),
-            Self::Descriptor(_) | Self::Address(..) | Self::Accept(..) => {}
-        }
-    }
-
     fn descriptor(&self) -> &SharedFd {
         match self {
             Self::Descriptor(descriptor)
@@ -93,7 +83,7 @@ impl VectoredBuffers {
 
     /// The same in a list that [`Self::recycle`] has kept.
     pub(crate) fn reuse(pieces: impl IntoIterator<Item = Bytes>) -> Box<Self> {
-        let spare = SPARE.with_borrow_mut(prefetch::pop);
+        let spare = SPARE.with_borrow_mut(Vec::pop);
         let mut this = spare.unwrap_or_else(|| Self::new(Vec::new()));
         this.pieces.extend(pieces);
         this
@@ -262,7 +252,6 @@ impl InFlightIoOperations {
             IoOperationPhase::Waiting => {
                 place.phase = IoOperationPhase::Done;
                 place.result = result;
-                place.held.iter().for_each(IoOperationResources::prefetch);
                 let waker = place.waker.take();
                 self.at_kernel -= 1;
                 waker.map_or(IoCompletionAction::Nothing, IoCompletionAction::Wake)

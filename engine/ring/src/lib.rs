@@ -43,7 +43,6 @@ pub mod net;
 mod offload;
 mod page_cache;
 mod pending_writes;
-pub mod prefetch;
 mod priority;
 pub mod program_pages;
 pub mod rate_limiter;

@@ -206,10 +206,6 @@ impl AppendQueue {
         }
     }
 
-    pub(crate) fn prefetch(&self) {
-        ring::prefetch::value(self.appends.as_ptr());
-    }
-
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }

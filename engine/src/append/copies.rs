@@ -19,8 +19,6 @@ pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 const KEPT_BYTES_MAX: usize = 8 << 20;
 /// The number of unused chunks that are not freed at once.
 const SPARE_CHUNKS: usize = 4;
-/// During a longer copy the CPU loads ahead by itself.
-const PREFETCHED_BYTES_MAX: usize = 4096;
 
 thread_local! {
     static COPIES: RefCell<Copies> = RefCell::new(Copies::new());
@@ -84,10 +82,6 @@ impl Copier {
     pub(crate) fn add(&mut self, parts: [&[u8]; 2]) {
         let rest = &mut self.chunk.as_mut().expect("room was reserved").rest;
         parts.iter().for_each(|it| rest.extend_from_slice(it));
-        // The next parts are probably as large, and kept chunks have long left the CPU's cache.
-        let next = rest.spare_capacity_mut();
-        let bytes = next.len().min(parts[1].len()).min(PREFETCHED_BYTES_MAX);
-        ring::prefetch::bytes(next.as_ptr().cast(), bytes);
     }
 
     /// Keeps the open copy for readers once it is taken. Returns the place of the next byte that is added.

@@ -11,7 +11,6 @@ use crate::leader_epochs::LeaderEpochCache;
 use crate::log::Log;
 use crate::segment::active::WrittenBatchMetadata;
 use protocol::ids::{Offset, TimestampMs};
-use ring::prefetch;
 use smallvec::SmallVec;
 use std::cell::RefCell;
 
@@ -56,7 +55,7 @@ pub(crate) struct InFlightWrite {
 
 impl InFlightWrite {
     pub(crate) fn begin(log_end: Offset, now: TimestampMs) -> Box<Self> {
-        let mut this = SPARE.with_borrow_mut(prefetch::pop).unwrap_or_default();
+        let mut this = SPARE.with_borrow_mut(Vec::pop).unwrap_or_default();
         (this.first_offset, this.next_offset, this.now) = (log_end, log_end, now);
         (this.epochs, this.rolls_to, this.journal) = (None, None, None);
         (this.aborted_bytes, this.has_unchecked, this.kept) = (0, false, None);

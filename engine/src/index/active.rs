@@ -88,10 +88,6 @@ impl<E: IndexEntry> ActiveSegmentIndex<E> {
         self.pending_below(self.in_whole_pages().max(self.stored))
     }
 
-    pub(crate) fn prefetch(&self) {
-        ring::prefetch::end(self.tail.last());
-    }
-
     pub(crate) fn has_pending_page(&self) -> bool {
         self.in_whole_pages() > self.stored
     }

@@ -70,7 +70,7 @@ impl SegmentIndexer {
     }
 
     /// Whether the next batch gets an offset entry.
-    pub(crate) fn is_entry_due(&self) -> bool {
+    fn is_entry_due(&self) -> bool {
         self.bytes_since_entry > self.interval_bytes
     }
 

@@ -257,10 +257,6 @@ impl Drop for Attached {
 }
 
 impl Pending {
-    pub(super) fn prefetch(&self) {
-        ring::prefetch::value(self.newer.as_ptr_range().end);
-    }
-
     /// The journal has these batches.
     pub(super) fn push(&mut self, batches: Batches) {
         self.end = batches.position + batches.bytes.len() as u32;

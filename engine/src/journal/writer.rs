@@ -298,8 +298,6 @@ impl Journal {
 impl Record {
     /// Leaves it empty.
     fn make_pending(&mut self) {
-        // An unlock waits until its push has reached the cache, so the lists would otherwise be loaded one by one.
-        (self.entries.iter()).for_each(|it| it.attachment.pending().prefetch());
         for added in self.entries.drain(..) {
             let batches = Batches {
                 position: added.position,

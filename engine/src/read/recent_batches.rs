@@ -53,10 +53,6 @@ impl RecentBatches {
         self.batches.push_back(batch);
     }
 
-    pub(crate) fn prefetch(&self) {
-        ring::prefetch::end(self.batches.back());
-    }
-
     /// The first batch that ends at or after `offset`; `None` if it does not exist or may be older
     /// than the stored ones.
     pub(crate) fn batch_with(&self, offset: Offset) -> Option<&RecentBatchPosition> {

@@ -298,19 +298,6 @@ impl Partition {
         });
     }
 
-    /// Begins to load the partition ([`ring::prefetch`]), while the step for an earlier one runs.
-    pub(crate) fn prefetch(&self) {
-        ring::prefetch::shared(self);
-    }
-
-    /// Begins to load what the next step reaches through pointers. Waits until the partition itself is loaded.
-    pub(crate) fn prefetch_parts(&self, of_log: impl FnOnce(&Log)) {
-        let state = self.state.borrow();
-        state.log.get().map(of_log);
-        ring::prefetch::value(state.appends.unwritten.as_slices().0.as_ptr());
-        ring::prefetch::end(state.fetches.sessions.first());
-    }
-
     /// The log, for reading.
     pub fn log(&self) -> Result<Ref<'_, Log>, ErrorCode> {
         let log = Ref::filter_map(self.state.borrow(), |state| state.log.get())

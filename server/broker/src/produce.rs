@@ -106,7 +106,6 @@ impl Produces {
                     let this = Produces::of(there);
                     this.lists.drain(list, |row| match row {
                         Row::Append(place, part, params) => {
-                            there.prefetch(&part.key);
                             part.append(there, params, this.clone(), place.0)
                         }
                         Row::Outcome(place, outcome) => this.complete(there, place, outcome),
@@ -134,11 +133,7 @@ impl Produces {
         let (key, mut number) = (self.add_waiting(&body), 0);
         for data in &body.topic_data {
             let topic = checker.topic(Topic::of(data, Cow::Borrowed(&data.name)));
-            let mut keys = (data.partition_data.iter()).filter_map(|it| topic.key(it.index));
-            shard.prefetch_starts(keys.clone());
-            keys.next().inspect(|first| shard.prefetch(first));
             for (at, part) in data.partition_data.iter().enumerate() {
-                keys.next().inspect(|next| shard.prefetch(next));
                 let place = Place::new(shard.id, key, number + 1 + at);
                 match checker.partition(&topic, part) {
                     Ok((own, part)) if own == shard.id => {

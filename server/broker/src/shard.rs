@@ -325,22 +325,6 @@ impl Shard {
         self.partitions.borrow().get(key).cloned()
     }
 
-    /// See [`Partition::prefetch`].
-    pub(crate) fn prefetch(&self, key: &TopicIdPartition) {
-        self.partitions
-            .borrow()
-            .get(key)
-            .inspect(|it| it.prefetch());
-    }
-
-    /// Begins to load the first bytes of each partition. Finding a partition waits for memory twice, and a short loop overlaps those waits.
-    pub(crate) fn prefetch_starts(&self, keys: impl Iterator<Item = TopicIdPartition>) {
-        let partitions = self.partitions.borrow();
-        for partition in keys.filter_map(|key| partitions.get(&key)) {
-            ring::prefetch::value(Rc::as_ptr(partition).cast::<u8>());
-        }
-    }
-
     /// A partition of this shard, or the error for a request that expects it here.
     pub fn hosted(&self, key: &TopicIdPartition) -> Result<Rc<Partition>, ErrorCode> {
         self.partition(key)

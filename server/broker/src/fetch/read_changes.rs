@@ -6,7 +6,6 @@
 
 use std::rc::Rc;
 
-use engine::log::Log;
 use node::metrics::topics::SessionFetchCounter;
 use protocol::error::ErrorCode;
 
@@ -220,9 +219,7 @@ impl SessionPart {
             let place = |slot: &u32| self.slots[*slot as usize].wanted.map(|it| it.place);
             marked.sort_unstable_by_key(place);
         }
-        self.prefetch(&marked);
-        for (number, &slot) in marked.iter().enumerate() {
-            self.prefetch(&marked[number + 1..]);
+        for &slot in &marked {
             let Some(wanted) = self.slots[slot as usize].wanted else {
                 self.changes.on_read(slot);
                 continue;
@@ -255,12 +252,6 @@ impl SessionPart {
             self.changes.last_fetch.set(Some(ring::timer::now()));
         }
         cold_reads
-    }
-
-    fn prefetch(&self, later: &[u32]) {
-        let partition = |at: usize| self.slots[*later.get(at)? as usize].partition.as_ref();
-        partition(1).inspect(|it: &&Rc<Partition>| it.prefetch());
-        partition(0).inspect(|it| it.prefetch_parts(Log::prefetch_for_read));
     }
 
     fn read_one(

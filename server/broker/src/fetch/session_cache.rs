@@ -228,11 +228,11 @@ impl SessionCache {
             log_full("a client gets no fetch session");
             return 0;
         }
-            let (range, last) = &mut self.ids;
-            let mut after_last = (*last + 1..range.end).chain(range.clone());
-            let unused = after_last.find(|it| !self.by_id.contains_key(it));
-            *last = unused.expect("a shard has more ids than sessions");
-            (claim.id, claim.epoch) = (*last, 1);
+        let (range, last) = &mut self.ids;
+        let mut after_last = (*last + 1..range.end).chain(range.clone());
+        let unused = after_last.find(|it| !self.by_id.contains_key(it));
+        *last = unused.expect("a shard has more ids than sessions");
+        (claim.id, claim.epoch) = (*last, 1);
         let cached = Cached {
             claim,
             owner,

@@ -12,7 +12,6 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use engine::journal::{Durability, Journals};
-use engine::log::Log;
 use engine::{CompletedAppend, RunningLogWrite};
 use node::{TopicIdPartition, clock};
 use ring::event::{LocalNotify, first_of};
@@ -31,6 +30,8 @@ pub struct LogWriter {
     in_flight: RefCell<InFlight>,
     added: LocalNotify,
     is_running: Cell<bool>,
+    /// Counts the writes of logs, for tests.
+    pub writes: Cell<usize>,
     pub journals: Journals,
     /// Empty lists that the partitions use in turn.
     pub(super) spare_appends: Cell<Vec<CompletedAppend>>,
@@ -93,6 +94,7 @@ impl LogWriter {
             first_of(complete, added).await;
             ring::yield_to_end_of_turn().await;
             std::mem::swap(&mut partitions, &mut self.queued.borrow_mut());
+            self.writes.update(|it| it + partitions.len());
             self.in_flight.borrow_mut().start(&mut partitions);
             self.journals.submit();
         }
@@ -102,9 +104,7 @@ impl LogWriter {
 impl InFlight {
     fn start(&mut self, partitions: &mut Vec<Rc<Partition>>) {
         let (earlier, now_ms) = (self.groups.len(), clock::turn_ms());
-        let mut partitions = partitions.drain(..);
-        while let Some(partition) = partitions.next() {
-            partitions.as_slice().first().inspect(|it| it.prefetch());
+        for partition in partitions.drain(..) {
             let Some(write) = partition.next_write(now_ms) else {
                 continue;
             };
@@ -135,14 +135,10 @@ impl InFlight {
     /// Only the last write of a group wakes the task.
     fn complete(&mut self, context: &mut Context<'_>) {
         self.groups.retain_mut(|group| {
-            while let [later @ .., (partition, write)] = &mut group.writes[..] {
+            while let Some((partition, write)) = group.writes.last_mut() {
                 let Poll::Ready(written) = Pin::new(write).poll(context) else {
                     return true;
                 };
-                if let [.., (second, _), (next, _)] = later {
-                    second.prefetch();
-                    next.prefetch_parts(Log::prefetch_for_finish);
-                }
                 partition.end_disk_wait(Kind::Write);
                 partition.finish_write(written);
                 group.writes.pop();

@@ -220,8 +220,7 @@ impl PartitionState {
         }
         // Their records may have been truncated, so a later leadership must not acknowledge them.
         self.appends.end_wait_for_new_leader(completed);
-        let (high_watermark, min_insync) =
-            (self.role.high_watermark(), self.min_insync_replicas);
+        let (high_watermark, min_insync) = (self.role.high_watermark(), self.min_insync_replicas);
         let mut next = role_of(me, metadata, high_watermark, log_end, min_insync);
         if let Some(leader) = next.leader_mut() {
             update_live_brokers(leader, &self.live_brokers);

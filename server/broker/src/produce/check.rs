@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use coordinator::state_machine::ProducerIdAndEpoch;
 use coordinator::transaction::TransactionVersion;
 use engine::append::AppendOrigin;
-use node::TopicIdPartition;
 use node::state::rejected_first_batches::{ProducedBatch, ProducedTopic};
 use protocol::batch::BatchHeader;
 use protocol::error::ErrorCode;
@@ -56,14 +55,6 @@ pub struct Head<'a> {
     pub transactional_id: Option<&'a str>,
     pub acks: i16,
     pub timeout_ms: i32,
-}
-
-impl CheckedTopic<'_> {
-    /// `None` if the topic is rejected. The partition need not exist.
-    pub fn key(&self, index: i32) -> Option<TopicIdPartition> {
-        let id = self.route.as_ref().ok()?.id;
-        Some(TopicIdPartition::new(id, PartitionIndex(index)))
-    }
 }
 
 impl<'a> Checker<'a> {

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use engine::log::Log;
 use node::TopicIdPartition;
 use node::metrics::scalars::ShardCounterKind;
 use protocol::error::ErrorCode;
@@ -36,8 +35,6 @@ impl ReplicaFetcher {
                 let key = TopicIdPartition::new(topic_id, PartitionIndex(data.partition_index));
                 let replica = self.replicas.borrow().get(&key).cloned();
                 if let Some(replica) = replica {
-                    replica.partition.prefetch();
-                    replica.partition.prefetch_parts(Log::prefetch_for_append);
                     self.take_partition(shard, &replica, &received.frame, data);
                 }
             }

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use engine::append::AppendOrigin;
-use engine::log::Log;
 use logging::repeated;
 use node::TopicIdPartition;
 use node::metrics::topics::{ProducedRecordSetSize, TopicCounterKind, count_without_topic};
@@ -49,7 +48,6 @@ impl ShardRequest for AppendShardRequest {
     fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<AppendOutcome>>) {
         let gather = ResultCollector::new(self.partitions.len(), |outcomes| done.put(outcomes));
         for (slot, requested) in self.partitions.into_iter().enumerate() {
-            shard.prefetch(&requested.key);
             requested.append(shard, self.params, gather.clone(), slot);
         }
     }
@@ -93,7 +91,6 @@ impl PartitionToAppend {
                 None => ErrorCode::UnknownTopicOrPartition,
             }
         })?;
-        partition.prefetch_parts(Log::prefetch_for_append);
         if params.acks == Acks::All {
             let in_sync = partition.require_in_sync();
             in_sync.map_err(|error| reject(&partition.topic, error))?;
