@@ -3,46 +3,45 @@
 //!
 //! 1. [`Fetches::begin`] takes the session from the `session_cache`. A fetch without one gets a session for itself.
 //! 2. The `session` applies what the request names, and finds the shard of each such partition.
-//! 3. The fetch becomes a row of a slab, and `wait` asks each of these shards for its changes.
-//! 4. There `read_changes` reads the partitions that are named, or that `partition/changes` has marked.
-//! 5. `wait` decides whether that is enough. If not, a shard wakes the fetch when it has more, and step 3 is repeated.
+//! 3. The fetch is now `running`, and `wait` decides each further step. It orders the shards that have changes to read.
+//! 4. There the `session_part` reads the partitions that are named, or that `partition/changes` has marked.
+//! 5. If that is not enough, the fetch sleeps until the parts have reported more bytes or one of its `deadlines` has come,
+//!    and step 4 is repeated.
 //! 6. `response` applies the limits, writes the response, and returns the session to the cache.
 //!
-//! A usual consumer, which waits for any record, takes two shortcuts. A shard that has more *pushes* its results instead of
-//! waking the fetch. And a shard from which the consumer has all records is neither woken nor waited for in step 3.
-//!
-//! A request needs no task, and a partition that has not changed no work. Large requests, and clients whose records must be
-//! converted, are served `in_steps`.
+//! A request needs no task, a partition that has not changed no work, and a shard without changes usually no message. Large
+//! requests, and clients whose records must be converted, are served `in_steps`.
 
 mod authorization;
 mod byte_budget;
+mod deadlines;
 mod down_conversion;
 mod in_steps;
 mod params;
-mod read_changes;
 pub mod response;
+mod running;
 mod session;
 mod session_cache;
+mod session_part;
 mod session_topic;
-mod wait;
+pub mod wait;
 
-use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeSet;
+use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
-use std::time::Instant;
 
 use node::state::integer_hash_map::TrustedKeyMap;
 use protocol::messages::fetch::in_frame::FetchRequest;
-use ring::event::LocalNotify;
-use slab::Slab;
 
+use self::deadlines::Deadlines;
 pub(crate) use self::params::FORMAT_2_SINCE;
 use self::params::FetchParams;
-use self::read_changes::{SessionPart, ShardRead};
+use self::running::{Fetch, Then};
 use self::session_cache::SessionCache;
-use self::wait::{Fetch, Then};
+use self::session_part::{DueParts, PartId, ReadRequest, ReadResponse, SessionPart};
+use self::wait::Wait;
 use crate::authorizer::RequestAuthorizer;
 use crate::handlers::{ApiRow, Forwarding, Pass, RequestOrdering, Weight};
+use crate::partition::changes::News;
 use crate::request::ApiRequest;
 use crate::request::response_queue::PendingResponse;
 use crate::shard::lists::Lists;
@@ -61,51 +60,31 @@ pub static API: ApiRow = ApiRow {
     forwarding: Forwarding::Never,
 };
 
-/// What one shard has of fetches: those of its connections, and its part of all sessions.
+/// What one shard has of fetches: the sessions of its connections, and its parts of all sessions. The keys are the numbers
+/// of sessions, which are unique on the node.
 pub struct Fetches {
     id: ShardId,
     cache: RefCell<SessionCache>,
-    running: RefCell<Slab<Fetch>>,
-    /// By the number of their session.
+    /// From the first fetch of a session to its end.
+    waits: RefCell<TrustedKeyMap<u64, Wait>>,
+    running: RefCell<TrustedKeyMap<u64, Fetch>>,
+    deadlines: Deadlines,
     parts: RefCell<TrustedKeyMap<u64, SessionPart>>,
+    due: Rc<DueParts>,
     lists: Rc<Lists<Row>>,
-    /// Each with the key of a fetch that waits.
-    deadlines: RefCell<BTreeSet<(Instant, usize)>>,
-    /// When `expire_forever` looks at `deadlines` next.
-    timer: Cell<Option<Instant>>,
-    timer_changed: LocalNotify,
-    woken: Rc<Woken>,
 }
 
 impl PerShardService for OnceCell<Rc<Fetches>> {}
 
-/// What `wake_forever` is to look at.
-#[derive(Default)]
-struct Woken {
-    /// The sessions whose parts have got what their fetches lack.
-    parts: RefCell<Vec<u64>>,
-    added: LocalNotify,
-}
-
-/// Identifies a running fetch on all shards.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct FetchId {
-    shard: ShardId,
-    /// In `running` there.
-    key: usize,
-    /// The number of its session, which no other session of the node has.
-    session: u64,
-    /// Its number in that session.
-    number: u64,
-}
-
-/// What goes from one shard to another.
+/// A message between a session and one of its parts.
 enum Row {
-    Read(Box<ShardRead>),
-    /// The same with the results.
-    Done(Box<ShardRead>),
-    Wake(FetchId),
+    // To a part.
+    Read(ReadRequest),
+    Watch(u64),
     EndSession(u64),
+    // From a part.
+    Results(ReadResponse),
+    News(PartId, News),
 }
 
 impl Fetches {
@@ -114,23 +93,26 @@ impl Fetches {
             let fetches = Rc::new(Fetches {
                 id: shard.id,
                 cache: RefCell::new(SessionCache::of(shard)),
+                waits: RefCell::default(),
                 running: RefCell::default(),
+                deadlines: Deadlines::default(),
                 parts: RefCell::default(),
+                due: Rc::default(),
                 lists: Lists::start(shard, |there, list| {
                     let this = Fetches::of(there);
                     this.lists.drain(list, |row| this.receive(there, row));
                 }),
-                deadlines: RefCell::default(),
-                timer: Cell::new(None),
-                timer_changed: LocalNotify::new(),
-                woken: Rc::default(),
             });
-            ring::spawn(fetches.clone().wake_forever(shard.clone()));
-            ring::spawn(fetches.clone().expire_forever(shard.clone()));
-            let (this, shard) = (fetches.clone(), shard.clone());
+            ring::spawn(fetches.clone().report_forever(shard.clone()));
+            let (this, own) = (fetches.clone(), shard.clone());
             ring::spawn(async move {
-                shard.until_stopping().await;
-                this.timer_changed.notify();
+                let resume = |session| this.resume(&own, session);
+                this.deadlines.expire_forever(&own, resume).await
+            });
+            let (this, own) = (fetches.clone(), shard.clone());
+            ring::spawn(async move {
+                own.until_stopping().await;
+                this.deadlines.on_stop();
             });
             fetches
         })
@@ -163,17 +145,25 @@ impl Fetches {
         });
         let params = FetchParams::of(shard, &request, &body);
         match opened {
-            Ok(session) => _ = self.start(shard, session, params, Then::Respond(request, response)),
+            Ok(session) => self.start(shard, session, params, Then::Respond(request, response)),
             Err(error) => response.complete(response::session_error(&request, error)),
+        }
+    }
+
+    fn send(self: &Rc<Self>, shard: &Rc<Shard>, to: ShardId, row: Row) {
+        match to == self.id {
+            true => self.receive(shard, row),
+            false => self.lists.add(to, row),
         }
     }
 
     fn receive(self: &Rc<Self>, shard: &Rc<Shard>, row: Row) {
         match row {
-            Row::Read(read) => self.read_for(shard, read),
-            Row::Done(read) => self.on_read(shard, read),
-            Row::Wake(fetch) => self.wake(shard, fetch),
+            Row::Read(request) => self.read_part(shard, request),
+            Row::Watch(session) => self.watch_part(session),
             Row::EndSession(session) => self.end_part(session),
+            Row::Results(response) => self.on_read(shard, response),
+            Row::News(part, news) => self.on_news(shard, part, news),
         }
     }
 }

@@ -226,11 +226,6 @@ impl Shard {
         }
     }
 
-    /// Makes another shard handle the messages that were posted quietly.
-    pub(crate) fn wake(&self, other: ShardId) {
-        self.outbox.post(other, Box::new(|_| {}));
-    }
-
     /// Waits until a connection may receive bytes, while the memory limit is exceeded or messages wait for
     /// other shards. A connection for which `holds` is false, with neither a partial request nor one in
     /// flight, may always receive the first bytes of a request. Of the connections with a partial request one

@@ -21,7 +21,7 @@ pub fn check(shard: &Rc<Shard>, known: &mut usize) {
     for partition in shard.partitions() {
         if partition.is_offline() {
             shard.node.offline.add(partition.key);
-            partition.wake_watches();
+            partition.wake_fetches();
             // A fetch session would go on showing the leader a replica that has all records.
             shard.stop_following(&partition);
         }

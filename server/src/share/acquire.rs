@@ -7,7 +7,6 @@ use coordinator::share::state::Refusal;
 use coordinator::share::window::Demand;
 
 pub use super::partition::Delivery;
-use broker::partition::fetch_watcher::FetchWatcher;
 use broker::shard::Shard;
 use broker::shard::messaging::{Responder, ShardRequest};
 use broker::shard_requests::fetch_records::FirstBatch;
@@ -57,20 +56,32 @@ pub struct Acquire {
     pub min_bytes: u64,
 }
 
-impl ShardRequest for Acquire {
-    type Response = (Vec<Fetched>, Budget);
+/// The response to [`Acquire`].
+pub struct Acquired {
+    pub fetched: Vec<Fetched>,
+    /// The bytes that the partitions have, if those are too few.
+    pub available_bytes: u64,
+    pub budget: Budget,
+}
 
-    fn serve(mut self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
+impl ShardRequest for Acquire {
+    type Response = Acquired;
+
+    fn serve(mut self, shard: &Rc<Shard>, done: Responder<Acquired>) {
         let shard = shard.clone();
         ring::spawn(async move {
-            let fetched = self.run(&shard).await;
-            done.put((fetched, self.budget));
+            let (fetched, available_bytes) = self.run(&shard).await;
+            done.put(Acquired {
+                fetched,
+                available_bytes,
+                budget: self.budget,
+            });
         });
     }
 }
 
 impl Acquire {
-    async fn run(&mut self, shard: &Rc<Shard>) -> Vec<Fetched> {
+    async fn run(&mut self, shard: &Rc<Shard>) -> (Vec<Fetched>, u64) {
         let (mut fetched, mut shares) = (Vec::new(), Vec::new());
         for (step, key) in self.partitions.iter().enumerate() {
             match self.open(shard, key) {
@@ -79,8 +90,11 @@ impl Acquire {
             }
             yield_after(step).await;
         }
-        if self.min_bytes > 1 && fetched.is_empty() && self.waits_for_bytes(&shares).await {
-            return fetched;
+        if self.min_bytes > 1
+            && fetched.is_empty()
+            && let Some(bytes) = self.too_few_bytes(&shares).await
+        {
+            return (fetched, bytes);
         }
         for (step, share) in shares.iter().enumerate() {
             let budget = &mut self.budget;
@@ -99,7 +113,7 @@ impl Acquire {
             }
             yield_after(step).await;
         }
-        fetched
+        (fetched, 0)
     }
 
     fn open(
@@ -113,25 +127,20 @@ impl Acquire {
         Ok(share)
     }
 
-    /// Returns whether the partitions have fewer than `min_bytes`. Then the session is woken when the rest has arrived.
-    async fn waits_for_bytes(&self, shares: &[Rc<SharePartition>]) -> bool {
-        let (session, mut found) = (self.session.clone(), 0u64);
-        let watcher = FetchWatcher::new(self.min_bytes, move || _ = session.wake());
+    /// The bytes of the partitions, if they are fewer than `min_bytes`. Further ones are then reported to the session.
+    async fn too_few_bytes(&self, shares: &[Rc<SharePartition>]) -> Option<u64> {
+        let mut found = 0u64;
         for share in shares {
             // The read that follows returns the error.
             let bytes = share.available_bytes().await.unwrap_or(u64::MAX);
             found = found.saturating_add(bytes);
             match bytes {
-                _ if found >= self.min_bytes => {
-                    watcher.cancel();
-                    return false;
-                }
+                _ if found >= self.min_bytes => return None,
                 0 => share.wait_for_records(&self.session),
-                _ => share.wait_for_bytes(&self.session, &watcher),
+                _ => share.wait_for_bytes(&self.session),
             }
         }
-        watcher.found(found);
-        true
+        Some(found)
     }
 }
 

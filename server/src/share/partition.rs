@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use broker::partition::Partition;
-use broker::partition::fetch_watcher::FetchWatcher;
+use broker::partition::changes::Changes;
 use broker::shard::Shard;
 use broker::shard::task_lock::TaskLock;
 use coordinator::share::state::Refusal;
@@ -55,8 +55,8 @@ pub struct SharePartition {
     reading: TaskLock,
     /// The offsets of the last read that found no batch.
     empty: Cell<(Offset, Offset)>,
-    /// The offset of the last read that had to wait for the store, and the watcher whose end allows the next.
-    download: RefCell<Option<(Offset, Rc<FetchWatcher>)>>,
+    /// The offset of the last read that had to wait for the store, and what is told when the next may follow.
+    download: RefCell<Option<(Offset, Rc<Changes>)>>,
     in_flight: RefCell<ShardGaugeGuard>,
     /// Notified when the window has new dead letters.
     copies_due: LocalNotify,
@@ -69,14 +69,8 @@ struct Member {
     generation: u64,
     /// The result of [`persist::Writes::verify`] when that generation first fetched.
     verification: u64,
-    /// Waits for the rest of `MinBytes`.
-    more_bytes: Option<Rc<FetchWatcher>>,
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        self.more_bytes.iter().for_each(|it| it.cancel());
-    }
+    /// Reports new bytes to the session, after a visit that has found less than `MinBytes`.
+    more_bytes: Option<Rc<Changes>>,
 }
 
 impl SharePartition {

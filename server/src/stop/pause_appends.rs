@@ -68,7 +68,7 @@ async fn wait_until_committed(paused: &[Rc<Partition>]) {
 
 async fn send_high_watermarks(paused: &[Rc<Partition>]) {
     let unsent = paused.iter().filter(|it| it.has_unsent_high_watermark());
-    unsent.for_each(|it| it.wake_watches());
+    unsent.for_each(|it| it.wake_fetches());
     if let partitions @ 1.. = wait_while(paused, Partition::has_unsent_high_watermark).await {
         tracing::warn!(
             partitions,

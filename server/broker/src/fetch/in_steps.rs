@@ -14,14 +14,14 @@ use protocol::messages::fetch::{
     FetchPartition, FetchResponse, FetchableTopicResponse, PartitionData,
 };
 
+use super::Fetches;
 use super::authorization::{self, denial_of};
 use super::down_conversion::{Target, convert};
 use super::params::{FORMAT_1_SINCE, FetchParams};
 use super::response::{self, Rest, begin_topic, partition_data, session_error, write_read};
+use super::running::Then;
 use super::session::Session;
 use super::session_topic::Topic;
-use super::wait::Then;
-use super::{FetchId, Fetches};
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::partition_walker::{PartitionWalker, Step, yield_between_steps};
 use crate::request::{ApiRequest, RequestOutcome, held};
@@ -68,8 +68,8 @@ pub async fn handle(
     let params = FetchParams::of(&shard, &request, &body);
     let read_params = params.read.clone();
     let (done, result) = ring::event::oneshot();
-    let id = fetches.start(&shard, session, params, Then::Return(done));
-    let running = CancelOnDrop(fetches, id);
+    let running = CancelOnDrop(fetches, session.number);
+    fetches.start(&shard, session, params, Then::Return(done));
     let (mut session, waited) = result.await.expect("only this task cancels its fetch");
     std::mem::forget(running);
     request.metrics.on_fetch_waited(waited);
@@ -99,7 +99,7 @@ pub async fn handle(
 }
 
 /// The task is dropped when its connection ends.
-struct CancelOnDrop<'a>(&'a Fetches, FetchId);
+struct CancelOnDrop<'a>(&'a Fetches, u64);
 
 impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {

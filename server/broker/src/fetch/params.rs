@@ -37,8 +37,6 @@ pub struct FetchParams {
     pub read: ReadParams,
     pub min_bytes: u64,
     pub deadline: Instant,
-    /// Whether shards may push their results. They do that outside of any request, so no quota would count the time.
-    pub allows_push: bool,
 }
 
 /// The session fields of a request.
@@ -105,7 +103,6 @@ impl FetchParams {
         FetchParams {
             read,
             min_bytes,
-            allows_push: replica < 0 && min_bytes == 1 && shard.quotas.measured_time().is_none(),
             deadline: ring::timer::now() + Duration::from_millis(body.max_wait_ms.max(0) as u64),
         }
     }

@@ -4,24 +4,25 @@
 //! Invariant: a partition that is not among `reads` has nothing new for the client.
 
 use std::collections::HashMap;
-use std::rc::Weak;
+use std::rc::{Rc, Weak};
 
 use node::TopicIdPartition;
+use node::metrics::topics::{SessionFetchCounter, TopicCounters};
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 use protocol::messages::fetch::FetchPartition;
 use protocol::messages::fetch::in_frame::{FetchRequest, FetchTopic};
-use replication::fetch_linger::FetchLinger;
 use slab::Slab;
 
 use super::authorization::denial_of;
-use super::read_changes::{Change, ShardRead, Wanted};
+use super::session_part::{ReadLists, ReadResponse, Wanted};
 use super::session_topic::{Topic, TopicName};
+use super::wait::Found;
 use super::{Fetches, Row};
 use crate::authorizer::RequestAuthorizer;
-use crate::partition::changes::Version;
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::fetch_records::{LogReadResult, PartitionToFetch, ReadParams};
+use crate::shard_requests::remote_reads::StoreWait;
 
 /// An idle session does not keep the memory that its busiest fetch has needed.
 const ROOM_PER_CHANGE: usize = 32;
@@ -29,8 +30,7 @@ const ROOM_PER_CHANGE: usize = 32;
 #[derive(Default)]
 pub struct Session {
     pub number: u64,
-    /// The number of its fetches, and the parameters of the last one.
-    fetch_count: u64,
+    /// Those of its last fetch.
     params: Option<ReadParams>,
     pub topics: Slab<Topic>,
     topic_keys: HashMap<TopicName, u32>,
@@ -49,7 +49,7 @@ pub struct Session {
     pub parts: Vec<Part>,
     /// The latest results of the entries that the next response may have to include.
     pub reads: Vec<(u32, LogReadResult)>,
-    pub linger: FetchLinger,
+    counter: SessionFetchCounter,
     fetches: Weak<Fetches>,
 }
 
@@ -64,26 +64,14 @@ pub struct Entry {
     sent: Option<(Offset, Offset)>,
     /// Its index in `reads`.
     read: Option<u32>,
-    /// If its last read had records: the fetch offset with which the client shows that it has all of them.
-    readable_end: Option<Offset>,
 }
 
 pub struct Part {
     pub owner: ShardId,
-    pub slots: Slab<()>,
-    /// What its next read brings to that shard.
-    pub changes: Vec<Change>,
-    /// The last read, for its lists.
-    pub read: Option<Box<ShardRead>>,
-    /// `None` once a request has changed anything but continuing after the records of that read.
-    progress: Option<Progress>,
-}
-
-/// How much of a part's last read the client has.
-struct Progress {
-    version: Version,
-    /// The number of partitions with an error, or with records that the client has not fetched past.
-    lacking: usize,
+    /// Each with the counters of its topic.
+    slots: Slab<Rc<TopicCounters>>,
+    /// For its next read.
+    pub lists: ReadLists,
 }
 
 impl Session {
@@ -120,16 +108,13 @@ impl Session {
         }
     }
 
-    pub fn add_entry(&mut self, topic: u32, mut wanted: PartitionToFetch) {
+    fn add_entry(&mut self, topic: u32, mut wanted: PartitionToFetch) {
         let key = self.find_or_add(topic, wanted);
         let entry = &mut self.entries[key as usize];
         // A follower drops a response that arrives after its new epoch has begun.
         if entry.wanted.current_leader_epoch != wanted.current_leader_epoch {
-            (entry.sent, entry.readable_end) = (None, None);
+            entry.sent = None;
         }
-        // Any other request needs a read, which also checks the epoch of the client's last record.
-        let is_compared = wanted.last_fetched_epoch.0 >= 0;
-        (entry.readable_end).take_if(|end| *end != wanted.fetch_offset || is_compared);
         wanted.key = entry.wanted.key;
         entry.wanted = wanted;
         self.named.push(key);
@@ -155,14 +140,13 @@ impl Session {
                     slot: None,
                     sent: None,
                     read: None,
-                    readable_end: None,
                 }) as u32
             });
         }
         *hint
     }
 
-    pub fn add_topic(&mut self, shard: &Shard, name: TopicName) -> u32 {
+    fn add_topic(&mut self, shard: &Shard, name: TopicName) -> u32 {
         let insert = |it: &TopicName| self.topics.insert(Topic::find(shard, it.clone())) as u32;
         *self.topic_keys.entry(name).or_insert_with_key(insert)
     }
@@ -221,8 +205,8 @@ impl Session {
 
     fn route_entry(&mut self, shard: &Shard, key: u32, is_named: bool) {
         let entry = &self.entries[key as usize];
-        let found =
-            self.topics[entry.topic as usize].partition(shard, entry.wanted.key.partition.0);
+        let topic = entry.topic as usize;
+        let found = self.topics[topic].partition(shard, entry.wanted.key.partition.0);
         let present =
             (entry.slot).map(|(part, _)| (entry.wanted.key, self.parts[part as usize].owner));
         if present != found.ok() {
@@ -241,11 +225,12 @@ impl Session {
             self.parts.extend(known.is_none().then(|| Part {
                 owner,
                 slots: Slab::new(),
-                changes: Vec::new(),
-                read: None,
-                progress: None,
+                lists: ReadLists::default(),
             }));
-            (part as u32, self.parts[part].slots.insert(()) as u32)
+            let route = self.topics[topic].route.as_ref();
+            let counters = route.expect("it has the partition").counters.clone();
+            self.counter.add_partition(&counters);
+            (part as u32, self.parts[part].slots.insert(counters) as u32)
         });
         entry.wanted.key = partition;
         let wanted = Wanted {
@@ -253,56 +238,65 @@ impl Session {
             place: entry.place,
             partition: entry.wanted,
         };
-        let part = &mut self.parts[part as usize];
-        part.changes.push((slot, Some(wanted)));
-        match (entry.readable_end.take(), &mut part.progress) {
-            (Some(_), Some(progress)) if progress.lacking > 0 => progress.lacking -= 1,
-            (_, progress) => *progress = None,
-        }
+        (self.parts[part as usize].lists.named).push((slot, Some(wanted)));
     }
 
     fn leave_part(&mut self, key: u32) {
-        let entry = &mut self.entries[key as usize];
-        if let Some((part, slot)) = entry.slot.take() {
+        if let Some((part, slot)) = self.entries[key as usize].slot.take() {
             let part = &mut self.parts[part as usize];
-            (entry.readable_end, part.progress) = (None, None);
-            part.slots.remove(slot as usize);
-            part.changes.push((slot, None));
+            (self.counter).remove_partition(&part.slots.remove(slot as usize));
+            part.lists.named.push((slot, None));
         }
     }
 
-    /// The number of shards that read for it.
-    pub fn shard_count(&self) -> usize {
-        self.parts.iter().filter(|it| !it.slots.is_empty()).count()
+    /// Counts a fetch, and calls `on_named` with each part for which it changes anything, in their order.
+    pub fn begin_fetch(&mut self, params: &ReadParams, mut on_named: impl FnMut(usize)) {
+        let has_new_params = self.params.replace(params.clone()).as_ref() != Some(params);
+        let mut partitions = 0;
+        for (index, part) in self.parts.iter().enumerate() {
+            partitions += part.slots.len();
+            if has_new_params || !part.lists.named.is_empty() {
+                on_named(index);
+            }
+        }
+        self.counter.on_fetch(partitions);
     }
 
-    /// Counts a fetch, and returns its number.
-    pub fn begin_fetch(&mut self, params: &ReadParams) -> u64 {
-        if self.params.as_ref() != Some(params) {
-            self.params = Some(params.clone());
-            self.parts.iter_mut().for_each(|it| it.progress = None);
-        }
-        self.fetch_count += 1;
-        self.fetch_count
+    /// Whether the fetch responds at once, because of the partitions that are rejected here.
+    pub fn is_urgent(&self) -> bool {
+        let mut rejected =
+            (self.reads.iter()).filter(|it| self.entries[it.0 as usize].slot.is_none());
+        self.parts.iter().all(|it| it.slots.is_empty())
+            || rejected.any(|(key, read)| self.found_in(*key, read).is_urgent)
     }
 
     /// Takes the results of a part.
-    pub fn add_reads(&mut self, mut read: Box<ShardRead>) {
-        let mut lacking = 0;
-        for (key, _, result) in read.results.drain(..) {
-            let entry = &mut self.entries[key as usize];
-            let is_plain = result.error == ErrorCode::None && !result.is_urgent();
-            let has_records = entry.wanted.fetch_offset != result.upper_bound;
-            entry.readable_end = (is_plain && has_records).then_some(result.upper_bound);
-            lacking += usize::from(!is_plain || has_records);
+    pub fn add_reads(&mut self, mut response: ReadResponse) -> Found {
+        let mut found = Found::default();
+        for (key, result) in response.lists.results.drain(..) {
+            found.add(self.found_in(key, &result));
             self.add_read(key, result);
         }
-        let part = &mut self.parts[read.part];
-        part.progress = read
-            .version
-            .take()
-            .map(|version| Progress { version, lacking });
-        part.read = Some(read);
+        self.parts[response.part.index].lists = response.lists;
+        found
+    }
+
+    fn found_in(&self, key: u32, read: &LogReadResult) -> Found {
+        let is_follower = self.params.as_ref().is_some_and(|it| it.follower.is_some());
+        let bytes = read.available_bytes(self.entries[key as usize].wanted.max_bytes);
+        let mut found = Found {
+            bytes,
+            excess_bytes: (read.bytes() as u64).saturating_sub(bytes),
+            is_urgent: read.is_urgent() && (is_follower || !is_unavailable(read.error)),
+            ..Found::default()
+        };
+        match read.store_wait {
+            Some(StoreWait::Downloading) => found.is_downloading = true,
+            Some(StoreWait::DownloadingAgain(at)) => found.downloading_again_since = Some(at),
+            Some(StoreWait::Failed(_)) => found.has_failed_download = true,
+            None => {}
+        }
+        found
     }
 
     /// Replaces an earlier result of the same entry.
@@ -365,20 +359,21 @@ impl Session {
         let room = ROOM_PER_CHANGE * (usual + 1);
         self.reads.shrink_to(room);
         for part in &mut self.parts {
-            part.changes.shrink_to(room);
-            if let Some(read) = &mut part.read {
-                read.changes.shrink_to(room);
-                read.results.shrink_to(room);
-            }
+            part.lists.named.shrink_to(room);
+            part.lists.results.shrink_to(room);
         }
     }
 }
 
 impl Drop for Session {
     fn drop(&mut self) {
+        for (_, counters) in self.parts.iter().flat_map(|it| &it.slots) {
+            self.counter.remove_partition(counters);
+        }
         let Some(fetches) = self.fetches.upgrade() else {
             return;
         };
+        fetches.waits.borrow_mut().remove(&self.number);
         for part in &self.parts {
             match part.owner == fetches.id {
                 true => fetches.end_part(self.number),
@@ -392,12 +387,15 @@ fn entry_name(topic: u32, index: i32) -> u64 {
     u64::from(topic) << 32 | u64::from(index as u32)
 }
 
-impl Part {
-    /// The version of its last read, if the client has all of that.
-    pub fn client_version(&self) -> Option<&Version> {
-        let progress = self.progress.as_ref()?;
-        (progress.lacking == 0).then_some(&progress.version)
-    }
+/// Whether the partition does not exist, or the client may not read it. This error does not end a consumer's wait
+/// for other partitions, since it may keep requesting the partition.
+fn is_unavailable(error: ErrorCode) -> bool {
+    matches!(
+        error,
+        ErrorCode::UnknownTopicId
+            | ErrorCode::UnknownTopicOrPartition
+            | ErrorCode::TopicAuthorizationFailed
+    )
 }
 
 impl Entry {
@@ -419,11 +417,10 @@ mod tests {
         session.parts.push(Part {
             owner: ShardId(0),
             slots: Slab::new(),
-            changes: Vec::with_capacity(10_000),
-            read: None,
-            progress: None,
+            lists: ReadLists::default(),
         });
-        let room = |it: &Session| [it.reads.capacity(), it.parts[0].changes.capacity()];
+        session.parts[0].lists.named.reserve(10_000);
+        let room = |it: &Session| [it.reads.capacity(), it.parts[0].lists.named.capacity()];
         session.clear_reads(5_000);
         assert!(room(&session).iter().all(|it| *it >= 10_000));
         session.clear_reads(0);

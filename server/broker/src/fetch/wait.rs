@@ -1,394 +1,310 @@
-//! A running fetch, on the shard of its connection. In each round it lets all parts of its session read, and then responds
-//! or waits. One task of the shard continues the fetches that are woken, and one those that have reached their deadlines.
+//! Decides when a fetch reads, waits and responds, for consumers, followers and share groups alike.
 //!
-//! A fetch without records waits at least `remote.fetch.max.wait.ms` for the store (KIP-1018), so that `max.wait.ms=0` gets
-//! some too. One with records does not wait for it, except after [`StoreWait::DownloadingAgain`]. A failed read of the
-//! store ends the wait only after [`ERROR_DELAY`].
+//! The partitions of a session are divided into *parts*, one for each shard that owns some. A fetch reads in *rounds*, and
+//! a round reads the parts that have changed. A part that has nothing for the client is then watched: it reports its next
+//! change once, also if the fetch has ended by then. Until that report it costs later fetches nothing.
 //!
-//! Invariant: a fetch waits only after a round in which every part has begun to watch for more records.
+//! | The fetch responds after a round | if |
+//! |---|---|
+//! | at once | a result is urgent, such as an error, or the node stops |
+//! | at once | the round has found `min.bytes` |
+//! | up to 3 ms later | it has, but more appends are expected for a follower (`replication/fetch_linger`) |
+//! | at the deadline | it has found less |
+//! | earlier or later | a partition needs the store, see [`Fetch::with_store`] |
+//!
+//! Otherwise it sleeps, and adds up the bytes that its parts report. When those would be enough, the next round begins.
+//!
+//! Must not know: clocks, shards, partitions. The caller keeps the order of the messages to and from each part. Invariants:
+//! - While a fetch sleeps, each part is watched, so it misses no record.
+//! - A response follows a round directly, and that round has read every part that had anything. So a sleeping fetch
+//!   needs to keep no records.
+//! - A response with less than `min.bytes` follows a round that has read all parts, since a report may be on its way.
 
-use std::rc::Rc;
+#[cfg(test)]
+mod tests;
+
 use std::time::{Duration, Instant};
 
-use node::metrics::requests::DelayedFetchTime;
-use protocol::error::ErrorCode;
-use ring::event::{OneshotSender, first_of};
+use replication::fetch_linger::FetchLinger;
 
-use super::params::FetchParams;
-use super::read_changes::ShardRead;
-use super::session::Part;
-use super::session_cache::OpenSession;
-use super::{FetchId, Fetches, Row, response};
-use crate::partition::changes::Needed;
-use crate::request::ApiRequest;
-use crate::request::response_queue::{PendingResponse, ResponseQueue};
-use crate::shard::Shard;
-use crate::shard_requests::fetch_records::ReadAttempt;
-use crate::shard_requests::readable_replicas::ReadableReplicas;
-use crate::shard_requests::remote_reads::{ERROR_DELAY, StoreWait};
+use crate::partition::changes::{News, UNKNOWN_BYTES};
+use crate::shard_requests::remote_reads::ERROR_DELAY;
 
-/// A write to the page cache takes much less, unless its disk stalls.
-const WRITE_WAIT_MAX: Duration = Duration::from_millis(1);
-/// When a fetch ends, its timer is cancelled only if it is due within this time. A consumer's fetches mostly end early, and
-/// one timer can outlast many of them.
-const TIMER_CANCELLED_WITHIN: Duration = Duration::from_millis(50);
-
-pub struct Fetch {
-    id: FetchId,
-    session: OpenSession,
-    params: FetchParams,
-    then: Then,
-    /// The parts that have not returned their reads of this round.
-    missing: usize,
-    /// The parts of this round wake the fetch.
-    may_wait: bool,
-    /// One has done so, or has pushed its results, since the round began.
-    is_woken: bool,
-    waiting: Option<(Instant, DelayedFetchTime)>,
-    waited: Duration,
-    /// The appends since a follower's last response.
+/// The state of one session, which has one fetch at a time.
+#[derive(Default)]
+pub struct Wait {
+    parts: Vec<Part>,
+    fetch: Option<Fetch>,
+    linger: FetchLinger,
+    /// The appends since the last response.
     appends: u32,
+}
+
+/// What a request waits for.
+#[derive(Clone, Copy)]
+pub struct Demand {
+    pub min_bytes: u64,
+    pub deadline: Instant,
+    /// Its first round reads all parts, since each leader has to know that its follower still fetches.
+    pub is_follower: bool,
+    /// It has an urgent result that no part has to read, or no partition to wait for.
+    pub is_urgent: bool,
+    /// `remote.fetch.max.wait.ms`.
+    pub store_wait: Duration,
+}
+
+/// What the reads of some partitions have found.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Found {
+    /// Up to the limit of each partition, also if they exceed that of the response.
+    pub bytes: u64,
+    /// The most by which a first batch exceeds the limit of its partition. A response can have one such batch.
+    pub excess_bytes: u64,
+    pub is_urgent: bool,
+    pub is_downloading: bool,
+    pub has_failed_download: bool,
+    /// When the latest download began that repeats one whose result was not fetched in time.
+    pub downloading_again_since: Option<Instant>,
+}
+
+/// The result of [`Order::Read`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PartRead {
+    pub found: Found,
+    /// Another read would return nothing new, and the part reports when that changes.
+    pub is_settled: bool,
+    /// The appends that the part has not reported.
+    pub appends: u32,
+}
+
+/// A message for the part with this index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// Read, and report nothing before the result.
+    Read(usize),
+    /// Report once when there are bytes that were neither read nor reported.
+    Watch(usize),
+}
+
+/// What the caller does next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Wait for the results of the round.
+    Read,
+    /// Drop the records of the last round, and wait for news or for this time.
+    Sleep(Instant),
+    /// The fetch has ended. Respond with the results of the last round.
+    Respond { has_missed_download: bool },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Part {
+    /// It has nothing for the client, and reports any change.
+    Unchanged,
+    /// The next round reads it. Until then it reports nothing.
+    Changed,
+    /// The next round reads it. Until then it may report once.
+    Watched,
+    Reading,
+}
+
+struct Fetch {
+    demand: Demand,
+    phase: Phase,
+    /// Of the present or last round.
+    found: Found,
+    /// The bytes that parts have reported, and that are not in `found`.
+    reported_bytes: u64,
     store_needed_since: Option<Instant>,
-    writes_awaited_since: Option<Instant>,
 }
 
-/// What happens with the results.
-#[expect(clippy::large_enum_variant, reason = "the large one is the usual one")]
-pub enum Then {
-    Respond(ApiRequest, PendingResponse),
-    /// A task gets them, with the time that the fetch has waited.
-    Return(OneshotSender<(OpenSession, Duration)>),
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    New,
+    /// The last round reads all parts, and may end with less than `min.bytes`.
+    Round {
+        missing: usize,
+        is_last: bool,
+    },
+    Sleeping,
 }
 
-impl Fetches {
-    pub(super) fn start(
-        self: &Rc<Self>,
-        shard: &Rc<Shard>,
-        mut session: OpenSession,
-        params: FetchParams,
-        then: Then,
-    ) -> FetchId {
-        let id = FetchId {
-            shard: self.id,
-            key: self.running.borrow().vacant_key(),
-            session: session.number,
-            number: session.begin_fetch(&params.read),
-        };
-        self.running.borrow_mut().insert(Fetch {
-            id,
-            may_wait: params.min_bytes > 0 && ring::timer::now() < params.deadline,
-            session,
-            params,
-            then,
-            missing: 0,
-            is_woken: false,
-            waiting: None,
-            waited: Duration::ZERO,
-            appends: 0,
-            store_needed_since: None,
-            writes_awaited_since: None,
-        });
-        self.begin_round(shard, id.key, ReadAttempt::First);
-        id
+impl Wait {
+    /// The next request changes what the client wants of a part, which may be a new one.
+    pub fn on_named(&mut self, part: usize) {
+        assert!(self.fetch.is_none(), "a session changes between fetches");
+        if part == self.parts.len() {
+            self.parts.push(Part::Changed);
+        } else if self.parts[part] == Part::Unchanged {
+            self.parts[part] = Part::Watched;
+        }
     }
 
-    fn begin_round(self: &Rc<Self>, shard: &Rc<Shard>, key: usize, attempt: ReadAttempt) {
-        let mut running = self.running.borrow_mut();
-        let (fetch, mut own) = (&mut running[key], None);
-        // One of several shards is expected to contribute only its share.
-        let shares = fetch.session.shard_count().max(1);
-        let appends = fetch.linger().map_or(0, |(_, missing)| missing);
-        let (id, params) = (fetch.id, &fetch.params);
-        let wake_after = fetch.may_wait.then_some(Needed {
-            bytes: params.min_bytes.div_ceil(shares as u64),
-            appends: appends.div_ceil(shares as u32),
+    /// Begins a fetch. The caller calls [`Wait::next`] after this and after each later event, until the fetch ends.
+    pub fn begin(&mut self, demand: Demand) {
+        let former = self.fetch.replace(Fetch {
+            demand,
+            phase: Phase::New,
+            found: Found::default(),
+            reported_bytes: 0,
+            store_needed_since: None,
         });
-        let may_skip = params.allows_push && fetch.may_wait && attempt == ReadAttempt::First;
-        for (index, part) in fetch.session.parts.iter_mut().enumerate() {
-            if part.slots.is_empty() && part.changes.is_empty() {
-                continue;
+        assert!(former.is_none(), "a session has one fetch at a time");
+    }
+
+    pub fn on_read(&mut self, part: usize, read: PartRead) {
+        let fetch = self.fetch.as_mut().expect("a fetch outlasts its rounds");
+        let (Part::Reading, Phase::Round { missing, .. }) = (self.parts[part], &mut fetch.phase)
+        else {
+            panic!("part {part} has read without an order");
+        };
+        assert!(
+            !read.is_settled || read.found == Found::default(),
+            "part {part} would not be read again, but has {read:?}"
+        );
+        *missing -= 1;
+        fetch.found.add(read.found);
+        self.appends = self.appends.saturating_add(read.appends);
+        self.parts[part] = match read.is_settled {
+            true => Part::Unchanged,
+            false => Part::Changed,
+        };
+    }
+
+    /// A part reports a change, during a fetch or between two.
+    pub fn on_news(&mut self, part: usize, news: News) {
+        self.appends = self.appends.saturating_add(news.appends);
+        match self.parts[part] {
+            // The report was sent before the order arrived, so the read finds these bytes.
+            Part::Reading => return,
+            Part::Unchanged | Part::Watched => self.parts[part] = Part::Changed,
+            Part::Changed => panic!("part {part} has reported {news:?} without being watched"),
+        }
+        if let Some(fetch) = &mut self.fetch {
+            fetch.reported_bytes = fetch.reported_bytes.saturating_add(news.bytes);
+        }
+    }
+
+    /// The node stops, so the fetch responds with what it can read now.
+    pub fn on_stop(&mut self) {
+        self.fetch.as_mut().expect("a fetch runs").demand.is_urgent = true;
+    }
+
+    /// Decides how the fetch continues, and passes the orders for its parts to `send`.
+    pub fn next(&mut self, now: Instant, mut send: impl FnMut(Order)) -> Step {
+        let linger = self.linger.next(now).filter(|it| self.appends < it.appends);
+        let linger = linger.map(|it| it.until);
+        loop {
+            let fetch = self.fetch.as_mut().expect("a fetch runs");
+            if matches!(fetch.phase, Phase::Round { missing: 1.., .. }) {
+                return Step::Read;
             }
-            let new = || ShardRead::new(id, index, &params.read);
-            let mut read = part.read.take().unwrap_or_else(new);
-            (read.fetch, read.attempt, read.wake_after) = (id, attempt, wake_after);
-            (read.params, read.min_bytes) = (params.read.clone(), params.min_bytes);
-            (read.may_push, read.is_push) = (params.allows_push, false);
-            std::mem::swap(&mut read.changes, &mut part.changes);
-            let known = (part.client_version()).filter(|it| may_skip && it.is_current());
-            read.client_version = known.cloned();
-            fetch.missing += usize::from(known.is_none());
-            match known {
-                _ if part.owner == self.id => own = Some(read),
-                None => self.lists.add(part.owner, Row::Read(read)),
-                Some(version) => {
-                    self.lists.send_quietly(part.owner, Row::Read(read));
-                    // After a change in between, that shard may have begun to sleep without the read.
-                    if !version.is_current() {
-                        shard.wake(part.owner);
-                    }
+            if fetch.found.needs_store() {
+                fetch.store_needed_since.get_or_insert(now);
+            }
+            let found = fetch.found.bytes.saturating_add(fetch.found.excess_bytes);
+            let is_due = fetch.responds_at(found, linger, now) <= now;
+            let has_enough = found >= fetch.demand.min_bytes.max(1);
+            if let Phase::Round { is_last, .. } = fetch.phase
+                && is_due
+                && (has_enough || is_last || fetch.found.is_urgent)
+            {
+                return self.respond(now);
+            }
+            let expected = found.saturating_add(fetch.reported_bytes);
+            let until = fetch.responds_at(expected, linger, now);
+            if fetch.phase != Phase::New && fetch.reported_bytes != UNKNOWN_BYTES && now < until {
+                return self.sleep(until, &mut send);
+            }
+            let is_last = now >= fetch.demand.deadline || is_due && !has_enough;
+            let reads_all = is_last || fetch.phase == Phase::New && fetch.demand.is_follower;
+            let mut missing = 0;
+            for (index, part) in self.parts.iter_mut().enumerate() {
+                if reads_all || *part != Part::Unchanged {
+                    (*part, missing) = (Part::Reading, missing + 1);
+                    send(Order::Read(index));
                 }
             }
-        }
-        let is_complete = fetch.missing == 0;
-        drop(running);
-        own.into_iter().for_each(|read| self.read_for(shard, read));
-        if is_complete {
-            self.end_round(shard, key);
+            fetch.phase = Phase::Round { missing, is_last };
+            (fetch.found, fetch.reported_bytes) = (Found::default(), 0);
         }
     }
 
-    /// A part has read.
-    pub(super) fn on_read(self: &Rc<Self>, shard: &Rc<Shard>, read: Box<ShardRead>) {
-        let (mut running, id) = (self.running.borrow_mut(), read.fetch);
-        let Some(fetch) = running.get_mut(id.key).filter(|it| it.id == id) else {
-            return; // Its connection has ended, or it has responded before this push.
-        };
-        if read.is_push {
-            self.end_wait(fetch);
-            fetch.is_woken = true;
-        } else {
-            fetch.appends = fetch.appends.saturating_add(read.appends);
-            fetch.missing -= 1;
-        }
-        fetch.session.add_reads(read);
-        if fetch.missing == 0 {
-            drop(running);
-            self.end_round(shard, id.key);
-        }
-    }
-
-    fn end_round(self: &Rc<Self>, shard: &Rc<Shard>, key: usize) {
-        let mut running = self.running.borrow_mut();
-        let (fetch, now) = (&mut running[key], ring::timer::now());
-        let until = fetch.waits_until(shard, now);
-        match until.filter(|_| !shard.is_stopping()) {
-            Some(until) if now < until && fetch.may_wait && !fetch.is_woken => {
-                fetch.session.drop_records();
-                self.begin_wait(fetch, until);
-            }
-            Some(until) if now < until => {
-                (fetch.may_wait, fetch.is_woken) = (true, false);
-                drop(running);
-                self.begin_round(shard, key, ReadAttempt::Repeated);
-            }
-            Some(_) if let Some(until) = fetch.awaits_writes(now) => self.begin_wait(fetch, until),
-            _ => {
-                let fetch = running.remove(key);
-                drop(running);
-                fetch.finish(shard, now);
+    fn sleep(&mut self, until: Instant, send: &mut impl FnMut(Order)) -> Step {
+        self.fetch.as_mut().expect("a fetch runs").phase = Phase::Sleeping;
+        for (index, part) in self.parts.iter_mut().enumerate() {
+            assert_ne!(*part, Part::Reading, "a fetch sleeps between rounds");
+            if *part == Part::Changed {
+                *part = Part::Watched;
+                send(Order::Watch(index));
             }
         }
+        Step::Sleep(until)
     }
 
-    /// Lets a fetch read again, if it still runs.
-    pub(super) fn wake(self: &Rc<Self>, shard: &Rc<Shard>, id: FetchId) {
-        if (self.running.borrow().get(id.key)).is_some_and(|it| it.id == id) {
-            self.resume(shard, id.key);
+    fn respond(&mut self, now: Instant) -> Step {
+        assert!(!self.parts.contains(&Part::Reading), "the round has ended");
+        let fetch = self.fetch.take().expect("a fetch runs");
+        let appends = std::mem::take(&mut self.appends);
+        if fetch.demand.is_follower {
+            self.linger.on_response(appends, now);
         }
-    }
-
-    fn resume(self: &Rc<Self>, shard: &Rc<Shard>, key: usize) {
-        let mut running = self.running.borrow_mut();
-        let fetch = &mut running[key];
-        if !self.end_wait(fetch) {
-            fetch.is_woken = true;
-            return;
+        let is_late = |since| now >= fetch.waits_for_store_until(since);
+        Step::Respond {
+            has_missed_download: fetch.found.is_downloading
+                && fetch.store_needed_since.is_some_and(is_late),
         }
-        // Otherwise this round is expected to be the last, and no part should wake the fetch after its response.
-        fetch.may_wait = fetch.params.min_bytes > 1 || fetch.linger().is_some();
-        let quotas = match &fetch.then {
-            Then::Respond(request, _) => request.quotas.clone(),
-            Then::Return(_) => Default::default(),
-        };
-        drop(running);
-        quotas.measure(&shard.quotas, || {
-            self.begin_round(shard, key, ReadAttempt::Repeated)
-        });
-    }
-
-    fn begin_wait(&self, fetch: &mut Fetch, until: Instant) {
-        fetch.waiting = Some((until, DelayedFetchTime::begin()));
-        self.deadlines.borrow_mut().insert((until, fetch.id.key));
-        if self.timer.get().is_none_or(|timer| until < timer) {
-            self.timer.set(Some(until));
-            self.timer_changed.notify();
-        }
-    }
-
-    /// Returns whether the fetch was waiting.
-    fn end_wait(&self, fetch: &mut Fetch) -> bool {
-        let Some((until, time)) = fetch.waiting.take() else {
-            return false;
-        };
-        self.deadlines.borrow_mut().remove(&(until, fetch.id.key));
-        fetch.waited += time.end();
-        // The timer would soon wake the shard for nothing.
-        if self.timer.get() == Some(until) && until < ring::timer::now() + TIMER_CANCELLED_WITHIN {
-            self.timer_changed.notify();
-        }
-        true
-    }
-
-    pub(super) async fn wake_forever(self: Rc<Self>, shard: Rc<Shard>) {
-        let mut sessions = Vec::new();
-        loop {
-            self.woken.added.wait().await;
-            std::mem::swap(&mut sessions, &mut self.woken.parts.borrow_mut());
-            for session in sessions.drain(..) {
-                self.on_part_woken(&shard, session);
-            }
-        }
-    }
-
-    pub(super) async fn expire_forever(self: Rc<Self>, shard: Rc<Shard>) {
-        loop {
-            let next = self.deadlines.borrow().first().map(|(at, _)| *at);
-            self.timer.set(next);
-            let until = next.unwrap_or(ring::timer::now() + ring::timer::LONGEST);
-            first_of(self.timer_changed.wait(), ring::timer::sleep_until(until)).await;
-            while let Some(key) = self.pop_due(&shard) {
-                self.resume(&shard, key);
-            }
-        }
-    }
-
-    fn pop_due(&self, shard: &Shard) -> Option<usize> {
-        let mut deadlines = self.deadlines.borrow_mut();
-        let is_due = deadlines.first()?.0 <= ring::timer::now() || shard.is_stopping();
-        is_due.then(|| deadlines.pop_first())?.map(|(_, key)| key)
-    }
-
-    /// The number of fetches that wait.
-    pub fn waiting(&self) -> usize {
-        let all = self.running.borrow();
-        all.iter().filter(|(_, it)| it.waiting.is_some()).count()
-    }
-
-    /// Drops the fetches of a connection that has ended.
-    pub fn abandon(&self, responses: &Rc<ResponseQueue>) {
-        self.remove(|it| matches!(&it.then, Then::Respond(_, to) if to.is_in(responses)));
-    }
-
-    /// Drops the fetch of a task, if it still runs.
-    pub(super) fn cancel(&self, id: FetchId) {
-        self.remove(|it| it.id == id);
-    }
-
-    fn remove(&self, selects: impl Fn(&Fetch) -> bool) {
-        self.running.borrow_mut().retain(|_, fetch| {
-            if selects(fetch) {
-                self.end_wait(fetch);
-            }
-            !selects(fetch)
-        });
     }
 }
 
 impl Fetch {
-    /// Until when the fetch waits with its present results. `None`, or a time that has passed, if it responds.
-    fn waits_until(&mut self, shard: &Shard, now: Instant) -> Option<Instant> {
-        let is_follower = self.params.read.follower.is_some();
-        let (mut available, mut excess, mut needs_store) = (0u64, 0, false);
-        for (entry, read) in &self.session.reads {
-            if read.is_urgent() && (is_follower || !is_unavailable(read.error)) {
-                return None;
-            }
-            let max_bytes = self.session.entries[*entry as usize].wanted.max_bytes;
-            let of_read = read.available_bytes(max_bytes);
-            available = available.saturating_add(of_read);
-            // One batch may exceed the limit of its partition.
-            excess = excess.max((read.bytes() as u64).saturating_sub(of_read));
-            needs_store |= read.store_wait.is_some();
-        }
-        let available = available.saturating_add(excess);
-        let until = match self.linger() {
-            _ if self.session.shard_count() == 0 => return None,
-            Some((until, _)) if available > 0 && self.params.min_bytes > 0 => {
-                until.min(self.params.deadline)
-            }
-            _ if available >= self.params.min_bytes => now,
-            _ => self.params.deadline,
+    /// When the fetch responds if it has `bytes`. A follower expects more appends until `linger`.
+    fn responds_at(&self, bytes: u64, linger: Option<Instant>, now: Instant) -> Instant {
+        let demand = &self.demand;
+        let at = match linger {
+            _ if demand.is_urgent || self.found.is_urgent => return now,
+            _ if bytes < demand.min_bytes => demand.deadline,
+            Some(until) if demand.min_bytes > 0 => until.min(demand.deadline),
+            _ => now,
         };
-        match needs_store {
-            true => Some(self.store_wait_until(shard, until, available > 0)),
-            false => Some(until),
+        match self.store_needed_since.filter(|_| self.found.needs_store()) {
+            Some(since) => self.with_store(at, bytes, since),
+            None => at,
         }
     }
 
-    /// A fetch that a push has completed waits for the rest of the produce request that caused it. The shards end their
-    /// writes at slightly different times, and the client would send a fetch for each.
-    fn awaits_writes(&mut self, now: Instant) -> Option<Instant> {
-        let will_push = |it: &Part| it.client_version().is_some_and(|it| !it.is_current());
-        // Every fetch of a follower changes the version of a consumer that may be redirected.
-        let is_redirectable = matches!(self.params.read.replicas, ReadableReplicas::Near(_));
-        let expects_pushes = self.params.allows_push && self.may_wait && !is_redirectable;
-        if !expects_pushes || !self.is_woken || !self.session.parts.iter().any(will_push) {
-            return None;
-        }
-        let until = *self.writes_awaited_since.get_or_insert(now) + WRITE_WAIT_MAX;
-        Some(until.min(self.params.deadline)).filter(|until| now < *until)
-    }
-
-    /// [`Self::waits_until`] for a fetch that would wait until `otherwise` if no partition needed the store.
-    fn store_wait_until(
-        &mut self,
-        shard: &Shard,
-        otherwise: Instant,
-        has_records: bool,
-    ) -> Instant {
-        let configured = (shard.borrow_live().tiering.as_ref()).map(|it| it.fetch_wait_max);
-        let (wait, now) = (configured.unwrap_or_default(), ring::timer::now());
-        let began = *self.store_needed_since.get_or_insert(now);
-        let waits = || (self.session.reads.iter()).filter_map(|(_, it)| it.store_wait);
-        let for_records = self.params.deadline.max(began + wait);
-        let until = match has_records {
-            true => otherwise,
-            false if waits().any(|it| matches!(it, StoreWait::Failed(_))) => began + ERROR_DELAY,
-            false => for_records,
+    /// A fetch without records waits at least `remote.fetch.max.wait.ms` for the store (KIP-1018), so that `max.wait.ms=0`
+    /// gets some too. A failed download ends that wait after [`ERROR_DELAY`]. A fetch with records waits only for a
+    /// download that is repeated, which would otherwise be missed for as long as other partitions have records.
+    fn with_store(&self, otherwise: Instant, bytes: u64, since: Instant) -> Instant {
+        let (for_records, for_error) = (self.waits_for_store_until(since), since + ERROR_DELAY);
+        let at = match bytes {
+            1.. => otherwise,
+            0 if self.found.has_failed_download => for_error,
+            0 => for_records,
         };
-        let until = waits().fold(until, |until, it| match it {
-            StoreWait::DownloadingAgain(since) => until.max(since + wait),
-            _ => until,
-        });
-        let until = until.min(for_records.max(began + ERROR_DELAY));
-        if let Some(remote) = &shard.node.remote
-            && now >= for_records.max(until)
-            && waits().any(|it| it == StoreWait::Downloading)
-        {
-            remote.counters.expired_fetches.add(1);
-        }
-        until
+        let again = self.found.downloading_again_since;
+        let at = again.map_or(at, |again| at.max(again + self.demand.store_wait));
+        at.min(for_records.max(for_error))
     }
 
-    /// Until when a follower's response is delayed for more appends, and for how many.
-    fn linger(&self) -> Option<(Instant, u32)> {
-        let limit = self.session.linger.next(ring::timer::now())?;
-        (limit.appends > self.appends).then(|| (limit.until, limit.appends - self.appends))
-    }
-
-    fn finish(mut self, shard: &Shard, now: Instant) {
-        if self.params.read.follower.is_some() {
-            self.session.linger.on_response(self.appends, now);
-        }
-        match self.then {
-            Then::Return(task) => task.send((self.session, self.waited)),
-            Then::Respond(request, pending) => {
-                request.metrics.on_fetch_waited(self.waited);
-                let respond =
-                    || response::respond(shard, &request, self.session, &self.params.read);
-                pending.complete(request.quotas.measure(&shard.quotas, respond));
-            }
-        }
+    fn waits_for_store_until(&self, since: Instant) -> Instant {
+        self.demand.deadline.max(since + self.demand.store_wait)
     }
 }
 
-/// Whether the partition does not exist, or the client may not read it. This error does not end a consumer's wait
-/// for other partitions, since it may keep requesting the partition.
-fn is_unavailable(error: ErrorCode) -> bool {
-    matches!(
-        error,
-        ErrorCode::UnknownTopicId
-            | ErrorCode::UnknownTopicOrPartition
-            | ErrorCode::TopicAuthorizationFailed
-    )
+impl Found {
+    pub fn add(&mut self, other: Found) {
+        self.bytes = self.bytes.saturating_add(other.bytes);
+        self.excess_bytes = self.excess_bytes.max(other.excess_bytes);
+        self.is_urgent |= other.is_urgent;
+        self.is_downloading |= other.is_downloading;
+        self.has_failed_download |= other.has_failed_download;
+        self.downloading_again_since =
+            (self.downloading_again_since).max(other.downloading_again_since);
+    }
+
+    fn needs_store(&self) -> bool {
+        self.is_downloading || self.has_failed_download || self.downloading_again_since.is_some()
+    }
 }

@@ -9,10 +9,8 @@ use logging::rate_limit::LineLimit;
 use protocol::ids::Offset;
 use replication::{Leader, ReplicaRole};
 
+use super::changes::UNKNOWN_BYTES;
 use super::{AppendOutcome, DelayedProduce, Partition, PartitionState};
-
-/// An unknown number of committed bytes: more than any fetch waits for.
-pub(super) const UNKNOWN_BYTES: u64 = u64::MAX;
 
 /// The outcomes of appends. They are delivered when the partition's state is no longer borrowed.
 pub(super) type Completed = Vec<(DelayedProduce, AppendOutcome)>;

@@ -11,7 +11,7 @@ use protocol::ids::{LeaderEpoch, Offset};
 use protocol::log_entry::BatchOrLegacyMessage;
 use replication::ReplicaRole;
 
-use super::advance_high_watermark::UNKNOWN_BYTES;
+use super::changes::UNKNOWN_BYTES;
 use super::truncate_log::TruncationTarget;
 use super::{Acks, AppendOutcome, AppendOutcomes, DelayedProduce, Partition, PartitionState};
 

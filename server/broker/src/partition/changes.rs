@@ -1,46 +1,31 @@
-//! Marks the partitions of a fetch session that may have changed, so that a fetch reads only these (KIP-227), and wakes
-//! the fetch that waits for them. A session may have thousands of partitions of which few change.
+//! Collects what has changed in the partitions of one reader: marks each such partition, so that a fetch reads only these
+//! (KIP-227), and adds up their new bytes. A session may have thousands of partitions of which few change.
 //!
-//! Belongs to the shard that owns the partitions. Other shards see only whether a [`Version`] is current.
+//! Belongs to the shard that owns the partitions. Must not know what the reader waits for: `fetch/wait` decides that.
 //!
 //! Invariant: reading a partition without a mark would return what it returned last, and would tell its leader nothing new.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::time::Instant;
 
 use protocol::ids::BrokerId;
-use replication::Leader;
 
-/// The marks of one session.
+/// More than any fetch waits for, so that it reads again.
+pub const UNKNOWN_BYTES: u64 = u64::MAX;
+
+/// Partitions and downloads refer to it weakly, so a reader stops listening by dropping it.
 pub struct Changes {
     pub reader: Cell<Reader>,
-    /// By slot. The session chooses a partition's slot.
-    is_marked: RefCell<Vec<bool>>,
-    marked: RefCell<Vec<u32>>,
-    /// The number of appends since the last read, see [`replication::fetch_linger`].
-    pub appends: Cell<u32>,
     /// When a follower last fetched.
     pub last_fetch: Cell<Option<Instant>>,
-    /// Increased once after each read, when a partition changes or is about to.
-    version: Arc<AtomicU64>,
-    is_increased: Cell<bool>,
-    /// The version in which a partition last changed.
-    changed_in: Cell<u64>,
-    /// What the waiting fetch still lacks. `None` once it is woken.
-    pub needed: Cell<Option<Needed>>,
-    /// Must not use a partition.
-    wake: Box<dyn Fn()>,
-}
-
-/// The state of a session's partitions at one read.
-#[derive(Clone)]
-pub struct Version {
-    number: u64,
-    current: Arc<AtomicU64>,
+    /// By slot. The reader chooses a partition's slot.
+    is_marked: RefCell<Vec<bool>>,
+    marked: RefCell<Vec<u32>>,
+    /// `None` if nothing has changed since it was last taken.
+    news: Cell<Option<News>>,
+    watch: Cell<Watch>,
+    notify: Box<dyn Fn(&Changes)>,
 }
 
 /// Who reads, as far as that decides what is a change.
@@ -53,33 +38,33 @@ pub struct Reader {
     pub may_be_redirected: bool,
 }
 
-/// A fetch is woken when both have arrived.
-#[derive(Clone, Copy, Debug)]
-pub struct Needed {
+/// The sum of some changes. One without bytes, such as a new log start, belongs in the next response but ends no wait.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct News {
     pub bytes: u64,
+    /// See [`replication::fetch_linger`].
     pub appends: u32,
 }
 
-/// A partition's place in a session.
-pub struct Subscription {
-    pub changes: Rc<Changes>,
-    pub slot: u32,
-    pub since: Instant,
+/// The changes of which a reader is notified.
+#[derive(Clone, Copy)]
+pub enum Watch {
+    Nothing,
+    Bytes,
+    AnyChange,
 }
 
 impl Changes {
-    pub fn new(wake: impl Fn() + 'static) -> Rc<Changes> {
+    /// Watches for any change. `notify` is called when [`Changes::is_due`] becomes true, and must not use a partition.
+    pub fn new(notify: impl Fn(&Changes) + 'static) -> Rc<Changes> {
         Rc::new(Changes {
             reader: Cell::default(),
+            last_fetch: Cell::new(None),
             is_marked: RefCell::default(),
             marked: RefCell::default(),
-            appends: Cell::new(0),
-            last_fetch: Cell::new(None),
-            version: Arc::default(),
-            is_increased: Cell::new(false),
-            changed_in: Cell::new(0),
-            needed: Cell::new(None),
-            wake: Box::new(wake),
+            news: Cell::new(None),
+            watch: Cell::new(Watch::AnyChange),
+            notify: Box::new(notify),
         })
     }
 
@@ -94,7 +79,7 @@ impl Changes {
     }
 
     /// Moves the marked slots to `into`. Each stays marked, and is not listed again, until [`Changes::on_read`].
-    pub fn take(&self, into: &mut Vec<u32>) {
+    pub fn take_marked(&self, into: &mut Vec<u32>) {
         into.append(&mut self.marked.borrow_mut());
     }
 
@@ -102,67 +87,54 @@ impl Changes {
         self.is_marked.borrow_mut()[slot as usize] = false;
     }
 
-    /// Returns the version of the read that has just ended. The next change increases it.
-    pub fn end_read(&self) -> Version {
-        self.is_increased.set(false);
-        Version {
-            number: self.version.load(Relaxed),
-            current: self.version.clone(),
+    pub fn has_marks(&self) -> bool {
+        !self.marked.borrow().is_empty()
+    }
+
+    pub fn add(&self, news: News) {
+        let (was_due, sum) = (self.is_due(), self.news.get().unwrap_or_default());
+        self.news.set(Some(News {
+            bytes: sum.bytes.saturating_add(news.bytes),
+            appends: sum.appends.saturating_add(news.appends),
+        }));
+        if !was_due && self.is_due() {
+            (self.notify)(self);
         }
     }
 
-    pub fn has_changed_since(&self, version: &Version) -> bool {
-        self.changed_in.get() > version.number
-    }
-
-    /// Wakes the fetch, whatever it lacks.
-    pub fn wake(&self) {
-        if self.needed.take().is_some() {
-            (self.wake)();
+    /// Notifies at once if such a change has happened since the news was last taken.
+    pub fn watch(&self, watch: Watch) {
+        self.watch.set(watch);
+        if self.is_due() {
+            (self.notify)(self);
         }
     }
 
-    /// A partition has changed, or a write has begun that will change it.
-    pub(super) fn increase_version(&self) {
-        if !self.is_increased.replace(true) {
-            self.version.fetch_add(1, SeqCst);
-        }
+    /// Whether a watched change has happened since the news was last taken.
+    pub fn is_due(&self) -> bool {
+        self.news.get().is_some_and(|news| match self.watch.get() {
+            Watch::Nothing => false,
+            Watch::Bytes => news.bytes > 0,
+            Watch::AnyChange => true,
+        })
     }
 
-    /// The reader can get more.
-    pub(super) fn on_more(&self, appends: u32, bytes: u64) {
-        let Some(mut needed) = self.needed.get() else {
-            return;
-        };
-        needed.bytes = needed.bytes.saturating_sub(bytes);
-        needed.appends = needed.appends.saturating_sub(appends);
-        self.needed.set(Some(needed));
-        if (needed.bytes, needed.appends) == (0, 0) {
-            self.wake();
-        }
+    pub fn take_news(&self) -> News {
+        self.news.take().unwrap_or_default()
+    }
+
+    /// The same for a reader that wants no further notification until it watches again.
+    pub fn end_watch(&self) -> News {
+        self.watch.set(Watch::Nothing);
+        self.take_news()
     }
 }
 
-impl Version {
-    /// False once a partition has changed or is about to change, and so before its producer gets a response.
-    pub fn is_current(&self) -> bool {
-        self.current.load(SeqCst) == self.number
-    }
-}
+impl News {
+    /// A change that the reader has to look at, whatever it waits for.
+    pub const UNKNOWN: News = News::of_bytes(UNKNOWN_BYTES);
 
-impl Subscription {
-    pub(super) fn mark(&self) {
-        let changes = &self.changes;
-        changes.increase_version();
-        changes.changed_in.set(changes.version.load(Relaxed));
-        changes.mark(self.slot);
-    }
-
-    /// Reports a follower's last fetch to a leader that has not seen it, because nothing had changed.
-    pub(super) fn report_fetch(&self, leader: &mut Leader) {
-        let last = self.changes.last_fetch.get().filter(|at| *at >= self.since);
-        if let Some((follower, at)) = self.changes.reader.get().follower.zip(last) {
-            leader.on_unchanged_fetch(follower, at);
-        }
+    pub const fn of_bytes(bytes: u64) -> News {
+        News { bytes, appends: 0 }
     }
 }

@@ -15,7 +15,8 @@ use replication::{
     AfterFetch, AssignedReplicasAndIsr, Follower, Leader, MakeLeaderParams, ReplicaRole,
 };
 
-use super::advance_high_watermark::{Completed, UNKNOWN_BYTES};
+use super::advance_high_watermark::Completed;
+use super::changes::UNKNOWN_BYTES;
 use super::replica_metrics::Reassignment;
 use super::task_states::{Flusher, Writer};
 use super::{Partition, PartitionState};

@@ -29,7 +29,7 @@ use replication::ValidatedFollowerFetch;
 use ring::LowPriorityThreadPool;
 use ring::event::LocalNotify;
 
-use crate::partition::fetch_watcher::FetchWatcher;
+use crate::partition::changes::{Changes, UNKNOWN_BYTES};
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Acks, AppendOutcome, DelayedProduce, OpenPartitionArgs, Partition};
 
@@ -195,13 +195,12 @@ fn producers_and_fetchers_wait_for_followers() {
         );
         assert!(committed.is_waiting());
         assert_eq!(partition.high_watermark(), Offset(0));
-        let woken = Rc::new(LocalNotify::new());
-        let wake = woken.clone();
-        partition.watch(FetchWatcher::new(1, move || wake.notify()));
+        let changes = Changes::new(|_| ());
+        partition.subscribe(&changes, 0);
 
         fetched_by_other(&partition, 0, 1);
         assert_eq!(committed.error().await, ErrorCode::None);
-        woken.wait().await;
+        assert_ne!(changes.take_news().bytes, 0);
         assert_eq!(partition.high_watermark(), Offset(1));
 
         let waiting = append(&partition, Acks::All);

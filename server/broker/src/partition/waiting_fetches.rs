@@ -1,108 +1,102 @@
-//! Tells the readers of a partition what has changed: marks it in fetch sessions (`changes`), and wakes the watchers of
-//! other readers.
+//! Tells the readers of a partition what has changed for each of them (`changes`).
 
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
+use std::time::Instant;
 
 use replication::{Leader, fetch_linger};
 
 use super::Partition;
-use super::changes::{Changes, Subscription};
-use super::fetch_watcher::FetchWatcher;
+use super::changes::{Changes, News, Reader};
 
 #[derive(Default)]
-pub(super) struct WaitingFetches {
-    pub(super) sessions: Vec<Subscription>,
-    /// They wait for committed records, and are woken by all other changes.
-    watchers: Vec<Rc<FetchWatcher>>,
+pub(super) struct WaitingFetches(Vec<Subscription>);
+
+/// A partition's place among those of a reader.
+struct Subscription {
+    changes: Weak<Changes>,
+    slot: u32,
+    since: Instant,
 }
 
 impl Partition {
-    /// Registers a reader that waits for committed bytes.
-    pub fn watch(&self, watcher: Rc<FetchWatcher>) {
-        let watchers = &mut self.state.borrow_mut().fetches.watchers;
-        watchers.retain(|it| !it.is_over() && !Rc::ptr_eq(it, &watcher));
-        watchers.push(watcher);
-    }
-
-    /// Wakes all fetches that wait for records.
-    pub fn wake_watches(&self) {
-        self.state.borrow_mut().fetches.wake_all();
-    }
-
-    /// Marks a slot of a session at every change from now on.
-    pub(crate) fn subscribe(&self, changes: &Rc<Changes>, slot: u32) {
-        self.state.borrow_mut().fetches.sessions.push(Subscription {
-            changes: changes.clone(),
+    /// Marks a slot at every change from now on, until `changes` is dropped.
+    pub fn subscribe(&self, changes: &Rc<Changes>, slot: u32) {
+        let fetches = &mut self.state.borrow_mut().fetches;
+        fetches.remove_dropped();
+        fetches.0.push(Subscription {
+            changes: Rc::downgrade(changes),
             slot,
             since: ring::timer::now(),
         });
     }
 
     pub(crate) fn unsubscribe(&self, changes: &Rc<Changes>, slot: u32) {
-        let sessions = &mut self.state.borrow_mut().fetches.sessions;
-        sessions.retain(|it| it.slot != slot || !Rc::ptr_eq(&it.changes, changes));
+        let all = &mut self.state.borrow_mut().fetches.0;
+        all.retain(|it| it.slot != slot || it.changes.as_ptr() != Rc::as_ptr(changes));
+    }
+
+    /// Lets all fetches that wait read again.
+    pub fn wake_fetches(&self) {
+        self.state.borrow().fetches.wake_all();
     }
 }
 
 impl WaitingFetches {
-    /// A write is about to begin whose records will be committed when it ends.
-    pub(super) fn expect_commit(&self) {
-        self.sessions
-            .iter()
-            .for_each(|it| it.changes.increase_version());
-    }
-
     /// The log has grown by `appends` appends with `bytes` bytes.
     pub(super) fn on_appended(&self, appends: usize, bytes: u64) {
         let appends = fetch_linger::count(appends, bytes);
-        for session in &self.sessions {
-            let changes = &session.changes;
-            if changes.reader.get().reads_to_end {
-                session.mark();
-                changes.appends.update(|sum| sum.saturating_add(appends));
-                changes.on_more(appends, bytes);
-            }
-        }
+        self.tell(|reader| reader.reads_to_end.then_some(News { bytes, appends }));
     }
 
-    /// Consumers can read `bytes` more.
+    /// Consumers can read `bytes` more. Followers only have to learn the high watermark.
     pub(super) fn on_committed(&mut self, bytes: u64) {
-        self.watchers.retain(|it| !it.is_over());
-        self.watchers.iter().for_each(|it| it.on_more(bytes));
-        for session in &self.sessions {
-            session.mark();
-            if !session.changes.reader.get().reads_to_end {
-                session.changes.on_more(0, bytes);
-            }
-        }
+        self.remove_dropped();
+        self.tell(|reader| Some(News::of_bytes(if reader.reads_to_end { 0 } else { bytes })));
     }
 
     /// Lets all fetches read again.
-    pub(super) fn wake_all(&mut self) {
-        self.mark_changed();
-        self.sessions.iter().for_each(|it| it.changes.wake());
+    pub(super) fn wake_all(&self) {
+        self.tell(|_| Some(News::UNKNOWN));
     }
 
-    /// Marks the partition in all sessions, but wakes none of their fetches.
+    /// Marks the partition for all readers, but ends no wait.
     pub(super) fn mark_changed(&self) {
-        self.watchers.iter().for_each(|it| it.wake());
-        self.sessions.iter().for_each(Subscription::mark);
+        self.tell(|_| Some(News::default()));
     }
 
     /// Each fetch of a follower that is not in sync may let it join. One that seems to lack records may have them: a fetch
     /// of its former session can arrive after a later one.
     pub(super) fn on_replica_progress(&self, leader: &Leader) {
-        for session in &self.sessions {
-            let reader = session.changes.reader.get();
-            let has_news = |id| !leader.isr().contains(&id) || leader.behind().any(|it| it == id);
-            if reader.may_be_redirected || reader.follower.is_some_and(has_news) {
-                session.mark();
+        let has_news = |id| !leader.isr().contains(&id) || leader.behind().any(|it| it == id);
+        self.tell(|reader| {
+            (reader.may_be_redirected || reader.follower.is_some_and(has_news)).then(News::default)
+        });
+    }
+
+    /// Reports the last fetches of followers, which may not have read this partition because nothing had changed.
+    pub(super) fn report_unchanged(&self, leader: &mut Leader) {
+        for (changes, subscription) in self.readers() {
+            let last = (changes.last_fetch.get()).filter(|at| *at >= subscription.since);
+            if let Some((follower, at)) = changes.reader.get().follower.zip(last) {
+                leader.on_unchanged_fetch(follower, at);
             }
         }
     }
 
-    /// Reports fetches that did not read this partition, because nothing had changed.
-    pub(super) fn report_unchanged(&self, leader: &mut Leader) {
-        self.sessions.iter().for_each(|it| it.report_fetch(leader));
+    fn tell(&self, news_for: impl Fn(Reader) -> Option<News>) {
+        for (changes, subscription) in self.readers() {
+            if let Some(news) = news_for(changes.reader.get()) {
+                changes.mark(subscription.slot);
+                changes.add(news);
+            }
+        }
+    }
+
+    fn readers(&self) -> impl Iterator<Item = (Rc<Changes>, &Subscription)> {
+        (self.0.iter()).filter_map(|it| Some((it.changes.upgrade()?, it)))
+    }
+
+    fn remove_dropped(&mut self) {
+        self.0.retain(|it| it.changes.strong_count() > 0);
     }
 }

@@ -22,9 +22,6 @@ impl Partition {
             state.writer.end();
             return self.changed.notify();
         }
-        if state.role.leader().is_some_and(|it| it.isr().len() == 1) {
-            state.fetches.expect_commit();
-        }
         self.log_writer.add(self.clone());
     }
 

@@ -13,7 +13,7 @@ pub mod search;
 
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -27,7 +27,7 @@ use ring::event::{OneshotSender, oneshot};
 
 use super::fetch_records::FetchIsolation;
 use crate::partition::Partition;
-use crate::partition::fetch_watcher::FetchWatcher;
+use crate::partition::changes::{Changes, News};
 use crate::shard::Shard;
 use crate::shard::services::PerShardService;
 use download::Downloaded;
@@ -100,8 +100,8 @@ struct Key {
 
 struct Download {
     result: Result<Downloaded, StoreWait>,
-    /// They are woken when the download ends, and when it is removed.
-    watchers: Vec<Rc<FetchWatcher>>,
+    /// They are told when the download ends, and when it is removed.
+    readers: Vec<Weak<Changes>>,
     /// The woken fetches that have not read again. The last one removes the download.
     expected: usize,
     /// Ends the download's task when it is dropped.
@@ -109,14 +109,14 @@ struct Download {
 }
 
 impl RemoteReads {
-    /// Reads from an offset between the log start and the local start. After [`RemoteRead::Wait`], `watcher` is woken
+    /// Reads from an offset between the log start and the local start. After [`RemoteRead::Wait`], `reader` is told
     /// when another read is due.
     pub fn read(
         shard: &Shard,
         partition: &Rc<Partition>,
         range: LogReadRange,
         isolation: FetchIsolation,
-        watcher: Option<&Rc<FetchWatcher>>,
+        reader: &Rc<Changes>,
     ) -> Result<RemoteRead, ErrorCode> {
         if range.offset >= range.upper_bound {
             return Ok(RemoteRead::Local);
@@ -134,9 +134,7 @@ impl RemoteReads {
         {
             Ok(downloaded) => Ok(complete(downloaded, &log, range.offset)),
             Err(wait) => {
-                if let Some(watcher) = watcher {
-                    downloads.watch(&key, watcher);
-                }
+                downloads.add_reader(&key, reader);
                 Ok(RemoteRead::Wait(wait))
             }
         }
@@ -208,7 +206,7 @@ impl Downloads {
         let (task, removed) = oneshot();
         let download = Download {
             result: Err(wait),
-            watchers: Vec::new(),
+            readers: Vec::new(),
             expected: 0,
             _task: task,
         };
@@ -229,8 +227,7 @@ impl Downloads {
         let mut all = self.by_key.borrow_mut();
         let download = all.get_mut(key).expect("a running download is not removed");
         download.result = result;
-        download.expected = download.watchers.iter().filter(|it| !it.is_over()).count();
-        download.watchers.drain(..).for_each(|it| it.wake());
+        download.expected = download.wake_readers();
     }
 
     fn expire(&self, key: Key) {
@@ -242,20 +239,30 @@ impl Downloads {
         remove(&mut all, &key);
     }
 
-    fn watch(&self, key: &Key, watcher: &Rc<FetchWatcher>) {
+    fn add_reader(&self, key: &Key, reader: &Rc<Changes>) {
         let mut all = self.by_key.borrow_mut();
         let download = match all.contains_key(key) {
             true => all.get_mut(key),
             // There was no room for it, so it waits for any other.
             false => all.values_mut().next(),
         };
-        let watchers = &mut download.expect("a read waits for a download").watchers;
-        watchers.retain(|it| !it.is_over() && !Rc::ptr_eq(it, watcher));
-        watchers.push(watcher.clone());
+        let readers = &mut download.expect("a read waits for a download").readers;
+        readers.retain(|it| it.strong_count() > 0 && it.as_ptr() != Rc::as_ptr(reader));
+        readers.push(Rc::downgrade(reader));
+    }
+}
+
+impl Download {
+    /// Returns their number.
+    fn wake_readers(&mut self) -> usize {
+        let readers = Vec::from_iter(self.readers.drain(..).filter_map(|it| it.upgrade()));
+        readers.iter().for_each(|it| it.add(News::UNKNOWN));
+        readers.len()
     }
 }
 
 fn remove(all: &mut HashMap<Key, Download>, key: &Key) {
-    let watchers = all.remove(key).into_iter().flat_map(|it| it.watchers);
-    watchers.for_each(|it| it.wake());
+    if let Some(mut download) = all.remove(key) {
+        download.wake_readers();
+    }
 }

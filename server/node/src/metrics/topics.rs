@@ -180,7 +180,7 @@ struct SessionFetches {
 }
 
 impl SessionFetchCounter {
-    /// Counts a fetch of the session, which has this number of partitions on the shard.
+    /// Counts a fetch of the session, which has this number of partitions.
     pub fn on_fetch(&self, partitions: usize) {
         self.fetches.add(1);
         count_without_topic(TopicCounterKind::TotalFetchRequests, partitions as u64);

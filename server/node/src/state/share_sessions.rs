@@ -43,9 +43,13 @@ pub struct View {
 pub struct Marked {
     /// The first may use up the response, so each is the first in turn.
     pub partitions: Vec<TopicIdPartition>,
-    /// For [`Session::wait`].
-    pub wakes: u64,
+    /// For [`Session::poll_reported`].
+    pub reported: ReportedBytes,
 }
+
+/// The sum of all reports to a session. Each may be the maximum of 64 bits.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct ReportedBytes(u128);
 
 #[derive(Default)]
 pub struct ShareSessions {
@@ -88,8 +92,7 @@ struct Partitions {
 #[derive(Default)]
 struct Waiting {
     fetches: Vec<Waker>,
-    /// The calls of [`Session::wake`].
-    wakes: u64,
+    reported: ReportedBytes,
 }
 
 impl ShareSessions {
@@ -214,13 +217,13 @@ impl Session {
     }
 
     pub fn marked(&self) -> Marked {
-        // Read first, since a mark precedes its wake-up.
-        let wakes = locked(&self.waiting).wakes;
+        // Read first, since a mark precedes its report.
+        let reported = locked(&self.waiting).reported;
         let Partitions { marked, first, .. } = &*locked(&self.partitions);
         let in_turn = marked.range(*first..).chain(marked.range(..*first));
         Marked {
             partitions: in_turn.map(|(_, key)| *key).collect(),
-            wakes,
+            reported,
         }
     }
 
@@ -238,11 +241,12 @@ impl Session {
         }
     }
 
-    /// Ready once the session was woken after a fetch had got `wakes` from [`Session::marked`].
-    pub fn poll_woken(&self, fetch: &Waker, wakes: u64) -> Poll<()> {
+    /// Ready with the bytes that were reported after `seen`, which it advances.
+    pub fn poll_reported(&self, fetch: &Waker, seen: &mut ReportedBytes) -> Poll<u64> {
         let mut waiting = locked(&self.waiting);
-        if waiting.wakes != wakes {
-            return Poll::Ready(());
+        if waiting.reported != *seen {
+            let bytes = waiting.reported.0 - std::mem::replace(seen, waiting.reported).0;
+            return Poll::Ready(bytes.try_into().unwrap_or(u64::MAX));
         }
         if !waiting.fetches.iter().any(|it| it.will_wake(fetch)) {
             waiting.fetches.push(fetch.clone());
@@ -254,11 +258,11 @@ impl Session {
         (locked(&self.waiting).fetches).retain(|it| !it.will_wake(fetch));
     }
 
-    /// Lets its fetches visit the marked partitions again, and returns whether one has waited. One that is still
-    /// visiting partitions will not begin to wait.
-    pub fn wake(&self) -> bool {
+    /// Tells its fetches that the marked partitions have `bytes` more, and returns whether one has waited. One that is
+    /// still visiting partitions learns it afterwards.
+    pub fn report(&self, bytes: u64) -> bool {
         let mut waiting = locked(&self.waiting);
-        waiting.wakes += 1;
+        waiting.reported.0 += u128::from(bytes);
         let has_waited = !waiting.fetches.is_empty();
         waiting.fetches.drain(..).for_each(Waker::wake);
         has_waited
@@ -335,11 +339,16 @@ mod tests {
     }
 
     #[test]
-    fn a_wake_up_during_a_visit_prevents_the_wait() {
+    fn a_report_during_a_visit_is_not_lost() {
         let (session, fetch) = (idle(), Waker::noop());
-        let wakes = session.marked().wakes;
-        assert!(!session.wake() && session.poll_woken(fetch, wakes).is_ready());
-        assert!(session.poll_woken(fetch, wakes + 1).is_pending());
-        assert!(session.wake() && !session.wake());
+        let mut seen = session.marked().reported;
+        assert!(!session.report(3) && !session.report(4));
+        assert_eq!(session.poll_reported(fetch, &mut seen), Poll::Ready(7));
+        assert!(session.poll_reported(fetch, &mut seen).is_pending());
+        assert!(session.report(u64::MAX) && !session.report(1));
+        assert_eq!(
+            session.poll_reported(fetch, &mut seen),
+            Poll::Ready(u64::MAX)
+        );
     }
 }

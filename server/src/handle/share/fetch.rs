@@ -1,5 +1,6 @@
 //! ShareFetch: updates the share session, stores the acknowledgements, and then acquires records from the partitions that are
-//! marked in the session. If they have none, it waits until a share partition wakes the session.
+//! marked in the session. `broker/fetch/wait` decides when it does that again. To that the whole session is one part,
+//! since the shards have to acquire in turn.
 //!
 //! A client beyond its quota waits before records are locked for it.
 
@@ -13,6 +14,8 @@ use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 use broker::authorizer::RequestAuthorizer;
+use broker::fetch::wait::{self, Found, PartRead, Step, Wait};
+use broker::partition::changes::News;
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::shard::{Shard, ShardId};
 use broker::shard_requests::fetch_records::FirstBatch;
@@ -20,10 +23,12 @@ use coordinator::share::state::Refusal;
 use coordinator::share::window::{Demand, Mode, parse_acks};
 use node::TopicIdPartition;
 use node::metrics::requests::DelayedFetchTime;
-use node::state::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Marked, Session, View};
+use node::state::share_sessions::{
+    FINAL_EPOCH, INITIAL_EPOCH, Marked, ReportedBytes, Session, View,
+};
 use protocol::error::ErrorCode;
 use protocol::messages::share_fetch::{ShareFetchRequest, ShareFetchResponse};
-use ring::event::first_of;
+use ring::event::{First, first_of};
 
 use super::{Call, Named, ack_types, invalid};
 use crate::share::acquire::{Acquire, Budget};
@@ -37,8 +42,6 @@ struct Fetch<'a> {
     generation: u64,
     settings: Settings,
     budget: Budget,
-    min_bytes: u64,
-    deadline: Instant,
     /// Whether the client may read a partition, for those that it was checked for.
     checked: HashMap<TopicIdPartition, bool>,
     /// The number of those that it may not read.
@@ -68,7 +71,7 @@ pub async fn handle(
     if refusal.code == ErrorCode::ShareSessionLimitReached {
         refusal.message = Some("The broker has group.share.max.share.sessions sessions, or they have too many partitions.".into());
         // Clients try again at once.
-        sleep(&call, pending(), deadline).await;
+        sleep(&call, pending::<()>(), deadline).await;
     }
     refuse(&call, &body.group_id.unwrap_or_default(), refusal)
 }
@@ -135,13 +138,12 @@ async fn serve<'a>(
             bytes: bytes as u32,
             first_batch: FirstBatch::Whole,
         },
-        min_bytes: (body.min_bytes.max(0) as u64).min(bytes as u64),
-        deadline,
         checked: HashMap::new(),
         refused: 0,
         response,
     };
-    fetch.run(partitions).await;
+    let min_bytes = (body.min_bytes.max(0) as u64).min(bytes as u64).max(1);
+    fetch.run(partitions, min_bytes, deadline).await;
     Ok(fetch.response)
 }
 
@@ -213,32 +215,55 @@ fn named(body: &ShareFetchRequest<'_>) -> Vec<Named> {
 }
 
 impl Fetch<'_> {
-    /// Visits the marked ones of the session's `partitions`, and waits while none has anything.
-    async fn run(&mut self, partitions: usize) {
-        let (shard, request) = (self.call.shard, self.call.request);
-        let mut marked = self.marked();
-        // The errors so far do not end the wait for other partitions, since the client may keep them in its session.
-        let refused = self.refused;
+    /// Visits the marked ones of the session's `partitions` until the fetch responds.
+    async fn run(&mut self, partitions: usize, min_bytes: u64, deadline: Instant) {
+        let (shard, quotas) = (self.call.shard, &self.call.request.quotas);
+        // The errors of this first check do not end the wait for other partitions, since the client may keep them.
+        let first = self.marked();
+        let (mut seen, mut first) = (first.reported, Some(first));
+        let (refused, mut wait, mut throttled_until) = (self.refused, Wait::default(), None);
+        let is_urgent = self.budget.is_spent() || refused >= partitions;
+        wait.on_named(0);
+        wait.begin(wait::Demand {
+            min_bytes,
+            deadline,
+            is_follower: false,
+            is_urgent,
+            store_wait: Duration::ZERO,
+        });
         // A member that has opened its session again no longer reads this response.
         while !self.session.is_closed() && self.session.generation() == self.generation {
             let now = ring::timer::now();
-            let may_wait = now < self.deadline
-                && !shard.is_stopping()
-                && !self.budget.is_spent()
-                && refused < partitions
-                && refused == self.refused;
-            let throttled_until = request.quotas.acquires_from(now);
-            let min_bytes = if may_wait { self.min_bytes } else { 0 };
-            let has_results =
-                throttled_until.is_none() && self.acquire(&marked.partitions, min_bytes).await;
-            if has_results || !may_wait || shard.is_stopping() {
-                return;
+            if shard.is_stopping() {
+                wait.on_stop();
             }
-            match throttled_until {
-                Some(until) => sleep(self.call, pending(), until.min(self.deadline)).await,
-                None => self.wait(marked.wakes).await,
+            // The session is always watched, and the step shows whether to read.
+            match wait.next(now, |_| {}) {
+                Step::Read => {
+                    let marked = first.take().unwrap_or_else(|| self.marked());
+                    let is_refused = self.refused > refused;
+                    let takes_any =
+                        is_urgent || is_refused || now >= deadline || shard.is_stopping();
+                    (seen, throttled_until) = (marked.reported, quotas.acquires_from(now));
+                    let mut read = PartRead::default();
+                    if throttled_until.is_none() {
+                        let min_bytes = if takes_any { 0 } else { min_bytes };
+                        read.found = self.acquire(&marked.partitions, min_bytes).await;
+                    }
+                    read.found.is_urgent |= is_refused;
+                    wait.on_read(0, read);
+                }
+                Step::Sleep(until) if let Some(end) = throttled_until => {
+                    sleep(self.call, pending::<()>(), end.min(until)).await;
+                    wait.on_news(0, News::UNKNOWN);
+                }
+                Step::Sleep(until) => {
+                    if let Some(bytes) = self.reported(&mut seen, until).await {
+                        wait.on_news(0, News::of_bytes(bytes));
+                    }
+                }
+                Step::Respond { .. } => return,
             }
-            marked = self.marked();
         }
     }
 
@@ -258,9 +283,10 @@ impl Fetch<'_> {
         marked
     }
 
-    /// Asks the shards in turn until the response is full. Returns whether one had records or an error.
-    async fn acquire(&mut self, partitions: &[TopicIdPartition], min_bytes: u64) -> bool {
-        let (owners, mut has_results) = (by_owner(self.call.shard, partitions), false);
+    /// Asks the shards in turn until the response is full. Records that are acquired are urgent, since their locks run.
+    async fn acquire(&mut self, partitions: &[TopicIdPartition], min_bytes: u64) -> Found {
+        let (owners, mut found) = (by_owner(self.call.shard, partitions), Found::default());
+        // If they have `min_bytes` together, one has its share.
         let share = min_bytes.div_ceil(owners.len().max(1) as u64);
         for (owner, partitions) in owners {
             if self.budget.is_spent() {
@@ -271,22 +297,23 @@ impl Fetch<'_> {
                 settings: self.settings,
                 partitions,
                 budget: self.budget.clone(),
-                min_bytes: if has_results { 0 } else { share },
+                min_bytes: if found.is_urgent { 0 } else { share },
             };
-            let (fetched, budget) = self.call.shard.send_request(owner, acquire).await;
-            self.budget = budget;
-            has_results |= !fetched.is_empty();
-            (fetched.into_iter()).for_each(|it| self.response.add_fetched(it));
+            let acquired = self.call.shard.send_request(owner, acquire).await;
+            self.budget = acquired.budget;
+            found.bytes += acquired.available_bytes;
+            found.is_urgent |= !acquired.fetched.is_empty();
+            (acquired.fetched.into_iter()).for_each(|it| self.response.add_fetched(it));
         }
-        has_results
+        found
     }
 
-    /// Waits until the deadline, or until the session is woken after the first `wakes` times.
-    async fn wait(&self, wakes: u64) {
+    /// The bytes that are reported to the session after `seen`; `None` if none are until that time.
+    async fn reported(&self, seen: &mut ReportedBytes, until: Instant) -> Option<u64> {
         let fetch = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
         let _end = EndWait(&self.session, &fetch);
-        let woken = poll_fn(|_| self.session.poll_woken(&fetch, wakes));
-        sleep(self.call, woken, self.deadline).await;
+        let reported = poll_fn(|_| self.session.poll_reported(&fetch, seen));
+        sleep(self.call, reported, until).await
     }
 }
 
@@ -299,11 +326,15 @@ impl Drop for EndWait<'_> {
     }
 }
 
-async fn sleep(call: &Call<'_>, woken: impl Future<Output = ()>, until: Instant) {
+async fn sleep<T>(call: &Call<'_>, woken: impl Future<Output = T>, until: Instant) -> Option<T> {
     let time = DelayedFetchTime::begin();
     let ended = first_of(call.shard.until_stopping(), ring::timer::sleep_until(until));
-    first_of(woken, ended).await;
+    let first = first_of(woken, ended).await;
     call.request.metrics.on_fetch_waited(time.end());
+    match first {
+        First::A(result) => Some(result),
+        First::B(_) => None,
+    }
 }
 
 /// The shards in the order of their first partitions.

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use broker::partition::fetch_watcher::FetchWatcher;
+use broker::partition::changes::Changes;
 use broker::partition::kafka_error;
 use broker::shard_requests::fetch_records::FetchIsolation;
 use broker::shard_requests::record_slice::RecordSlice;
@@ -30,7 +30,7 @@ impl SharePartition {
         let download = self.download.borrow();
         download
             .as_ref()
-            .is_some_and(|(offset, watcher)| *offset == from && !watcher.is_over())
+            .is_some_and(|(offset, download)| *offset == from && !download.is_due())
     }
 
     /// Returns `None` if the store is awaited.
@@ -84,18 +84,10 @@ impl SharePartition {
             false => FetchIsolation::ReadUncommitted,
         };
         let changed = self.waiting.changed.clone();
-        let watcher = FetchWatcher::new(1, move || changed.notify());
-        let read = RemoteReads::read(
-            &self.shard,
-            &self.partition,
-            range,
-            isolation,
-            Some(&watcher),
-        )?;
-        if let RemoteRead::Wait(_) = read
-            && let Some((_, earlier)) = self.download.replace(Some((range.offset, watcher)))
-        {
-            earlier.cancel();
+        let download = Changes::new(move |_| changed.notify());
+        let read = RemoteReads::read(&self.shard, &self.partition, range, isolation, &download)?;
+        if let RemoteRead::Wait(_) = read {
+            self.download.replace(Some((range.offset, download)));
         }
         Ok(read)
     }

@@ -5,7 +5,7 @@
 //!
 //! | cause | what marks the sessions |
 //! |---|---|
-//! | committed records, a new log start, a new leader epoch, a failed log | the watcher of the log |
+//! | committed records, a new log start, a new leader epoch, a failed log | [`SharePartition::watch_log`] |
 //! | released or expired locks, room in the window, a write that succeeds again, the end of a download | the task, after `changed` or a lock's deadline |
 //! | loaded or verified state | [`SharePartition::wake_unverified`] |
 //! | state that cannot be loaded or is fenced, the end of the leadership | [`SharePartition::wake_all`] |
@@ -21,7 +21,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use broker::partition::fetch_watcher::FetchWatcher;
+use broker::partition::changes::{Changes, UNKNOWN_BYTES};
 use node::TopicIdPartition;
 use node::state::share_sessions::Session;
 use protocol::ids::Offset;
@@ -49,8 +49,8 @@ pub struct Waiting {
     full: Cell<Option<(Offset, Instant)>>,
     /// Until when the read of a woken fetch is awaited.
     pub read_by: Cell<Option<Instant>>,
-    /// Waits for the next change of the log.
-    log: RefCell<Option<Rc<FetchWatcher>>>,
+    /// The subscription to the log.
+    log: RefCell<Option<Rc<Changes>>>,
     pub changed: Rc<LocalNotify>,
 }
 
@@ -78,6 +78,9 @@ impl SharePartition {
         if session.is_closed() {
             return;
         }
+        if let Some(member) = self.members.borrow_mut().get_mut(&session.member) {
+            member.more_bytes = None;
+        }
         // The records may have arrived during the visit, or have been too large for the rest of the response.
         if self.readable() == Ok(None) {
             session.unmark(self.partition.key);
@@ -91,12 +94,13 @@ impl SharePartition {
         self.waiting.changed.notify();
     }
 
-    /// Ends a visit that has found less than `MinBytes`. The partition keeps its mark, and its new bytes count for `watcher`.
-    pub fn wait_for_bytes(&self, session: &Session, watcher: &Rc<FetchWatcher>) {
+    /// Ends a visit that has found less than `MinBytes`. The partition keeps its mark, and reports its new bytes.
+    pub fn wait_for_bytes(&self, session: &Arc<Session>) {
         if let Some(member) = self.members.borrow_mut().get_mut(&session.member) {
-            let earlier = member.more_bytes.replace(watcher.clone());
-            earlier.inspect(|it| it.cancel());
-            self.partition.watch(watcher.clone());
+            let session = session.clone();
+            let changes = Changes::new(move |it| _ = session.report(it.take_news().bytes));
+            self.partition
+                .subscribe(member.more_bytes.insert(changes), 0);
         }
     }
 
@@ -107,7 +111,9 @@ impl SharePartition {
     }
 
     pub(super) fn wake_all(&self) {
-        self.waiting.log.take().inspect(|it| it.wake());
+        self.waiting.log.take();
+        self.waiting.mark_all(self.partition.key);
+        self.waiting.changed.notify();
         for member in self.members.borrow().values() {
             self.wake(&member.session);
         }
@@ -150,20 +156,22 @@ impl SharePartition {
 
     /// Marks the partition in a session. Returns whether a fetch has waited for it.
     fn wake(&self, session: &Session) -> bool {
-        session.mark(self.partition.key) && session.wake()
+        session.mark(self.partition.key) && session.report(UNKNOWN_BYTES)
     }
 
+    /// Has the next change of the log mark the sessions, and so before its producer gets a response.
     fn watch_log(&self) {
         let mut log = self.waiting.log.borrow_mut();
-        if log.as_ref().is_none_or(|it| it.is_over()) {
+        let changes = log.get_or_insert_with(|| {
             let (waiting, key) = (self.waiting.clone(), self.partition.key);
-            // The marks precede the response to the producer.
-            let watcher = FetchWatcher::new(0, move || {
+            let changes = Changes::new(move |_| {
                 waiting.mark_all(key);
                 waiting.changed.notify();
             });
-            self.partition.watch(log.insert(watcher).clone());
-        }
+            self.partition.subscribe(&changes, 0);
+            changes
+        });
+        changes.take_news();
     }
 
     /// Returns when a full window is to be logged next.

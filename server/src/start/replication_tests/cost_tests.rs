@@ -252,38 +252,52 @@ fn a_synced_journal_spares_each_partition_its_flush_and_costs_it_no_allocation()
     }
 }
 
+/// What a consumer of some partitions usually costs, while only the first ones get records.
+fn cost_of_fetch(mut client: Client, partitions: i32, changed: i32) -> Cost {
+    let mut session_id = 0;
+    usual(|round| {
+        client.produce(changed, round);
+        let named =
+            (0..if round == 0 { partitions } else { changed }).map(|it| from(it, round.into()));
+        let topic = FetchTopic {
+            topic: "t".into(),
+            partitions: named.collect(),
+            ..Default::default()
+        };
+        let request = FetchRequest {
+            session_id,
+            session_epoch: round,
+            min_bytes: 1,
+            max_wait_ms: 20_000,
+            topics: vec![topic],
+            ..Default::default()
+        };
+        let (cost, body) = client.call(ApiKey::Fetch, |encoder| {
+            request.encode(encoder, VERSION).unwrap()
+        });
+        let response = FetchResponse::decode(&mut WireDecoder::new(&body), VERSION).unwrap();
+        session_id = response.session_id;
+        let read = response.responses[0].partitions.iter();
+        let with_records =
+            read.filter(|it| matches!(&it.records, Some(Records::Bytes(it)) if !it.is_empty()));
+        assert_eq!(with_records.count(), changed as usize);
+        cost
+    })
+}
+
 #[test]
 fn an_unchanged_partition_of_a_fetch_session_costs_no_allocation_and_no_task() {
+    let cost_of = |partitions| cost_of_fetch(Client::start(), partitions, FEW);
+    let (few, many) = (cost_of(FEW), cost_of(MANY));
+    assert!(many <= few && many.tasks == 0, "{few:?}, but {many:?}");
+}
+
+/// Each message between shards is an allocation.
+#[test]
+fn a_shard_without_changes_gets_no_message_from_a_fetch() {
     let cost_of = |partitions| {
-        let (mut client, mut session_id) = (Client::start(), 0);
-        usual(|round| {
-            client.produce(FEW, round);
-            let named =
-                (0..if round == 0 { partitions } else { FEW }).map(|it| from(it, round.into()));
-            let topic = FetchTopic {
-                topic: "t".into(),
-                partitions: named.collect(),
-                ..Default::default()
-            };
-            let request = FetchRequest {
-                session_id,
-                session_epoch: round,
-                min_bytes: 1,
-                max_wait_ms: 20_000,
-                topics: vec![topic],
-                ..Default::default()
-            };
-            let (cost, body) = client.call(ApiKey::Fetch, |encoder| {
-                request.encode(encoder, VERSION).unwrap()
-            });
-            let response = FetchResponse::decode(&mut WireDecoder::new(&body), VERSION).unwrap();
-            session_id = response.session_id;
-            let read = response.responses[0].partitions.iter();
-            let with_records =
-                read.filter(|it| matches!(&it.records, Some(Records::Bytes(it)) if !it.is_empty()));
-            assert_eq!(with_records.count(), FEW as usize);
-            cost
-        })
+        let client = Client::of(TestNode::alone(MANY, &[("num.shards", "64")]));
+        cost_of_fetch(client, partitions, FEW)
     };
     let (few, many) = (cost_of(FEW), cost_of(MANY));
     assert!(many <= few && many.tasks == 0, "{few:?}, but {many:?}");

@@ -241,12 +241,12 @@ fn a_consumer_that_has_all_records_does_not_wait_for_other_shards() {
         session.max_wait = 2 * LATE;
         append_to(&node, 1 - own).await;
         assert_eq!(session.fetch(&[]).await, [batches(1 - own, 1)]);
+        append_to(&node, own).await;
+        assert_eq!(session.fetch(&[from(1 - own, 1)]).await, [batches(own, 1)]);
         node.are_others_paused.set(true);
-        let mut named = vec![from(1 - own, 1)];
         for offset in 1..4 {
             append_to(&node, own).await;
-            assert_eq!(session.fetch(&named).await, [batches(own, 1)]);
-            named = vec![from(own, offset)];
+            assert_eq!(session.fetch(&[from(own, offset)]).await, [batches(own, 1)]);
         }
     });
 }

@@ -4,14 +4,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use broker::partition::Partition;
-use broker::partition::fetch_watcher::FetchWatcher;
+use broker::partition::changes::Changes;
 use broker::shard::Shard;
 use broker::shard::messaging::{Responder, ShardRequest};
 use engine::{LogRead, LogReadRange};
 use node::TopicIdPartition;
 use node::state::remote_logs::Cursor;
 use protocol::error::ErrorCode;
-use ring::event::oneshot;
+use ring::event::LocalNotify;
 
 use super::{CHUNK_BYTES, on_batches, on_error, on_log_start, on_truncation};
 use crate::tiered::{Error, remote};
@@ -94,9 +94,9 @@ fn plan(partition: &Partition, from: Cursor) -> Result<Option<LogRead>, Error> {
 }
 
 async fn wait_for_records(partition: &Partition) {
-    let (wake, woken) = oneshot();
-    let watcher = FetchWatcher::new(1, move || wake.send(()));
-    partition.watch(watcher.clone());
-    let _ = ring::timer::timeout(WAIT_MAX, woken).await;
-    watcher.cancel();
+    let changed = Rc::new(LocalNotify::new());
+    let notify = changed.clone();
+    let changes = Changes::new(move |_| notify.notify());
+    partition.subscribe(&changes, 0);
+    let _ = ring::timer::timeout(WAIT_MAX, changed.wait()).await;
 }

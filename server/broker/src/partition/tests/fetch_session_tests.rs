@@ -5,7 +5,7 @@ use crate::partition::changes::{Changes, Reader};
 
 /// A session of the other replica, with the partition in slot 0.
 fn session_of_other(partition: &Partition) -> Rc<Changes> {
-    let changes = Changes::new(|| ());
+    let changes = Changes::new(|_| ());
     changes.reader.set(Reader {
         follower: Some(OTHER),
         reads_to_end: true,
@@ -26,7 +26,7 @@ fn a_partition_is_marked_when_its_follower_has_to_know_something() {
         let changes = session_of_other(&partition);
         let take = || {
             let mut marked = Vec::new();
-            changes.take(&mut marked);
+            changes.take_marked(&mut marked);
             marked.iter().for_each(|slot| changes.on_read(*slot));
             marked == [0]
         };

@@ -75,9 +75,8 @@ fn waiting_producers_and_fetchers_are_refused_when_the_leader_steps_down() {
         assert!(written.is_waiting());
         // Accepted, but not written before the role ends.
         let accepted = [Acks::All, Acks::Leader].map(|acks| append(&partition, acks));
-        let woken = Rc::new(LocalNotify::new());
-        let wake = woken.clone();
-        partition.watch(FetchWatcher::new(1 << 20, move || wake.notify()));
+        let changes = Changes::new(|_| ());
+        partition.subscribe(&changes, 0);
 
         let other_leads = metadata(4, OTHER, &[ME, OTHER]);
         partition.follow_metadata(ME, &other_leads).await;
@@ -87,7 +86,7 @@ fn waiting_producers_and_fetchers_are_refused_when_the_leader_steps_down() {
         assert_eq!(written.error().await, rejected);
         assert_eq!(accepted[0].error().await, rejected);
         assert_eq!(accepted[1].error().await, ErrorCode::None);
-        woken.wait().await;
+        assert_eq!(changes.take_news().bytes, UNKNOWN_BYTES);
         assert_eq!(partition.log().unwrap().log_end_offset(), Offset(4));
         assert_eq!(append(&partition, Acks::Leader).error().await, rejected);
 

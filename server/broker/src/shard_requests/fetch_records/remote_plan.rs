@@ -7,7 +7,7 @@ use protocol::error::ErrorCode;
 
 use super::{ColdRead, FetchIsolation, LogReadResult, PartitionToFetch, ReadParams};
 use crate::partition::Partition;
-use crate::partition::fetch_watcher::FetchWatcher;
+use crate::partition::changes::Changes;
 use crate::shard::Shard;
 use crate::shard_requests::record_slice::RecordSlice;
 use crate::shard_requests::remote_reads::{RemoteRead, RemoteReads, StoreWait};
@@ -19,17 +19,16 @@ const DOWNLOAD_BYTES: usize = 1 << 20;
 const RESPONSES_IN_CACHE: usize = 16;
 
 /// The reads from the store of one fetch on one shard.
-#[derive(Default)]
 pub struct RemoteBudget {
     /// The bytes that they have, or wait for. Downloads for more than one response would be evicted before they are read.
     bytes: usize,
-    /// It is woken when a download ends.
-    pub watcher: Option<Rc<FetchWatcher>>,
+    /// It is told when a download ends.
+    reader: Rc<Changes>,
 }
 
-impl Drop for RemoteBudget {
-    fn drop(&mut self) {
-        self.watcher.iter().for_each(|it| it.cancel());
+impl RemoteBudget {
+    pub fn new(reader: Rc<Changes>) -> RemoteBudget {
+        RemoteBudget { bytes: 0, reader }
     }
 }
 
@@ -53,8 +52,7 @@ impl ReadParams {
             return Ok(None);
         }
         let range = self.range(requested, result.upper_bound);
-        let watcher = budget.watcher.as_ref();
-        match RemoteReads::read(shard, partition, range, self.isolation, watcher)? {
+        match RemoteReads::read(shard, partition, range, self.isolation, &budget.reader)? {
             RemoteRead::Records(records) => {
                 budget.bytes += records.bytes.len().min(requested.max_bytes);
                 result.slice = Some(RecordSlice::Buffer(records.bytes));
