@@ -12,6 +12,8 @@
 //! 8. `partition/pending_appends` puts the outcome into the row. With the last one `respond` writes the response.
 //!
 //! A request needs no task, and a partition no allocation. Large requests and transactions are served `in_steps`.
+//!
+//! Invariant: the batches of all requests reach another shard through one list, so none overtakes an earlier one.
 
 mod check;
 mod check_records;
@@ -36,6 +38,7 @@ use crate::partition_walker::Step;
 use crate::request::ApiRequest;
 use crate::request::response_queue::PendingResponse;
 use crate::shard::lists::Lists;
+use crate::shard::messaging::{Channel, ShardMessage};
 use crate::shard::services::PerShardService;
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::append_records::{AppendParams, PartitionToAppend};
@@ -89,6 +92,8 @@ struct Waiting {
 enum Row {
     Append(Place, PartitionToAppend, AppendParams),
     Outcome(Place, AppendOutcome),
+    /// The batches of a request that is served `in_steps`. Its task gets the response.
+    Request(ShardMessage),
 }
 
 /// Where an outcome belongs: a shard, the key of a request there, and the number of a step in its response.
@@ -109,6 +114,7 @@ impl Produces {
                             part.append(there, params, this.clone(), place.0)
                         }
                         Row::Outcome(place, outcome) => this.complete(there, place, outcome),
+                        Row::Request(serve) => serve(there),
                     });
                 }),
             })
@@ -222,6 +228,12 @@ impl<'a> Topic<'a> {
             id: data.topic_id,
             partitions: data.partition_data.len(),
         }
+    }
+}
+
+impl Channel for Produces {
+    fn post(&self, to: ShardId, message: ShardMessage) {
+        self.lists.add(to, Row::Request(message));
     }
 }
 

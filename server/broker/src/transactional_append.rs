@@ -20,7 +20,7 @@ use protocol::error::ErrorCode;
 use crate::handlers;
 use crate::partition::{AppendErrorDetails, AppendOutcome};
 use crate::shard::Shard;
-use crate::shard::messaging::{Responder, ShardRequest, ShardResponseAddress};
+use crate::shard::messaging::{Channel, Responder, ShardRequest, ShardResponseAddress};
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
 use crate::transaction::ProduceTransaction;
@@ -50,6 +50,7 @@ struct TxnAppendShardRequest {
 /// order of the request.
 pub async fn append(
     shard: &Rc<Shard>,
+    channel: &impl Channel,
     transaction: &ProduceTransaction,
     scatter: PartitionsByShard<PartitionToAppend, AppendOutcome>,
     mut shard_request: impl FnMut(Vec<PartitionToAppend>) -> AppendShardRequest,
@@ -57,7 +58,7 @@ pub async fn append(
 ) -> Vec<AppendOutcome> {
     let mut promised = Vec::new();
     let attempts = scatter.map_results(Attempt::Ended);
-    let attempts = attempts.gather(shard, |partitions| {
+    let attempts = attempts.gather_by(channel, shard, |partitions| {
         let (outcomes, pending) = shard.promise();
         promised.push(pending);
         TxnAppendShardRequest {
@@ -101,7 +102,7 @@ pub async fn append(
             },
         }
     }
-    let again = again.gather(shard, shard_request);
+    let again = again.gather_by(channel, shard, shard_request);
     placed();
     let mut again = again.await.into_iter();
     let mut outcomes = Vec::with_capacity(promised.len());

@@ -35,8 +35,7 @@ pub async fn handle(
         }
         yield_between_steps(n).await;
     }
-    // Its messages must not overtake the appends of earlier requests.
-    Produces::of(&shard).lists.send();
+    let channel = &**Produces::of(&shard);
     let mut response = Response::begin(&shard, &request, body.acks, body.topic_data.len(), 0);
     let mut topic = None;
     loop {
@@ -59,12 +58,19 @@ pub async fn handle(
             partitions,
         };
         let outcomes = match &checker.transaction {
-            None => partitions.gather(&shard, shard_request).await,
+            None => partitions.gather_by(channel, &shard, shard_request).await,
             Some(transaction) => {
                 // A request of several chunks is served alone.
                 let placed = || request.let_next_begin();
-                transactional_append::append(&shard, transaction, partitions, shard_request, placed)
-                    .await
+                transactional_append::append(
+                    &shard,
+                    channel,
+                    transaction,
+                    partitions,
+                    shard_request,
+                    placed,
+                )
+                .await
             }
         };
         for step in chunk.with_results(outcomes) {

@@ -1,7 +1,7 @@
 //! Collects what Produce or Fetch has for each other shard, and sends it as one list at the end of the turn.
 //!
 //! The receiver keeps the emptied list for its own rows, so lists go back and forth. Invariant: the rows for one shard
-//! keep their order. A message of `messaging` may overtake them.
+//! keep their order. So requests whose order matters take one list, and never the mailbox beside it.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -61,13 +61,6 @@ impl<R: Send + 'static> Lists<R> {
         }
     }
 
-    /// Sends all lists now.
-    pub fn send(&self) {
-        for to in self.filled.borrow_mut().drain(..) {
-            self.outbox.post(to, self.take(to));
-        }
-    }
-
     /// Handles the rows of a list that has arrived.
     pub fn drain(&self, mut list: List<R>, mut handle: impl FnMut(R)) {
         for (row, time) in list.drain(..) {
@@ -102,7 +95,9 @@ impl<R: Send + 'static> Lists<R> {
         loop {
             self.added.wait().await;
             ring::yield_to_end_of_turn().await;
-            self.send();
+            for to in self.filled.borrow_mut().drain(..) {
+                self.outbox.post(to, self.take(to));
+            }
         }
     }
 }

@@ -48,6 +48,12 @@ impl<A: Send + 'static, F: AsyncFnOnce(Rc<Shard>) -> A + Send + 'static> ShardRe
 /// Work for the shard whose mailbox it is in.
 pub type ShardMessage = Box<dyn FnOnce(&Rc<Shard>) + Send>;
 
+/// A way to other shards on which messages keep their order. Their time counts for the quota of the client whose request
+/// sends them.
+pub trait Channel {
+    fn post(&self, to: ShardId, message: ShardMessage);
+}
+
 /// The capacity of a mailbox. If it is full, the sender keeps its messages in order and retries.
 pub const MAILBOX_MESSAGES_MAX: usize = 4096;
 
@@ -201,11 +207,32 @@ impl ShardOutbox {
     }
 }
 
+/// The mailboxes, without delay.
+impl Channel for Shard {
+    fn post(&self, to: ShardId, message: ShardMessage) {
+        let measured: ShardMessage = match self.quotas.measured_time() {
+            None => message,
+            Some(time) => Box::new(move |shard: &Rc<Shard>| time.measure(|| message(shard))),
+        };
+        self.outbox.post(to, measured);
+    }
+}
+
 impl Shard {
     /// Sends a request to shard `to`. It is sent before this returns, so that requests to one shard are
     /// served in the order of the calls.
     pub fn send_request<Q: ShardRequest>(
         self: &Rc<Self>,
+        to: ShardId,
+        request: Q,
+    ) -> PendingShardResponse<Q::Response> {
+        self.send_request_by(&**self, to, request)
+    }
+
+    /// The same in order with what else takes this channel.
+    pub fn send_request_by<Q: ShardRequest>(
+        self: &Rc<Self>,
+        channel: &impl Channel,
         to: ShardId,
         request: Q,
     ) -> PendingShardResponse<Q::Response> {
@@ -219,16 +246,8 @@ impl Shard {
         }
         let (handle, pending) = self.promise();
         let serve = move |shard: &Rc<Shard>| request.serve(shard, handle.done(shard));
-        self.outbox.post(to, self.measured(Box::new(serve)));
+        channel.post(to, Box::new(serve));
         pending
-    }
-
-    /// Makes the time of a message count for the quota of the client whose request sends it.
-    fn measured(&self, message: ShardMessage) -> ShardMessage {
-        match self.quotas.measured_time() {
-            None => message,
-            Some(time) => Box::new(move |shard: &Rc<Shard>| time.measure(|| message(shard))),
-        }
     }
 
     /// Sends a request to every shard, and then waits for all responses, which are in the order of the shards.

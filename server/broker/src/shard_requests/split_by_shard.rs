@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::shard::messaging::ShardRequest;
+use crate::shard::messaging::{Channel, ShardRequest};
 use crate::shard::{Shard, ShardId};
 
 /// The partitions of a request by owning shard. The results of some may be known without a shard.
@@ -54,12 +54,26 @@ impl<P, A> PartitionsByShard<P, A> {
     }
 
     /// Sends each shard its request before it returns. The future has the results in the order of the partitions.
-    pub fn gather<Q, F>(self, shard: &Rc<Shard>, mut request: F) -> impl Future<Output = Vec<A>>
+    pub fn gather<Q, F>(self, shard: &Rc<Shard>, request: F) -> impl Future<Output = Vec<A>>
     where
         Q: ShardRequest<Response = Vec<A>>,
         F: FnMut(Vec<P>) -> Q,
     {
-        let send = |(to, partitions)| (to, shard.send_request(to, request(partitions)));
+        self.gather_by(&**shard, shard, request)
+    }
+
+    /// The same in order with what else takes this channel.
+    pub fn gather_by<Q, F>(
+        self,
+        channel: &impl Channel,
+        shard: &Rc<Shard>,
+        mut request: F,
+    ) -> impl Future<Output = Vec<A>>
+    where
+        Q: ShardRequest<Response = Vec<A>>,
+        F: FnMut(Vec<P>) -> Q,
+    {
+        let send = |(to, partitions)| (to, shard.send_request_by(channel, to, request(partitions)));
         let pending = Vec::from_iter(self.by_shard.into_iter().map(send));
         async move {
             let mut results = BTreeMap::new();

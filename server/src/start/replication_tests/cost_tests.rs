@@ -235,6 +235,28 @@ fn a_produce_request_with_thousands_of_empty_topics_is_served_in_steps() {
 }
 
 #[test]
+fn requests_with_and_without_a_task_reach_other_shards_in_order() {
+    let mut client = Client::start();
+    let request = |number| {
+        let mut encoder = WireEncoder::new();
+        produce(FEW, number, b"value")(&mut encoder);
+        let bytes = Bytes::from(encoder.finish().bytes);
+        let mut request = ProduceRequest::decode(&mut WireDecoder::new(&bytes), VERSION).unwrap();
+        if number % 2 == 1 {
+            request.transactional_id = Some("id".into());
+        }
+        frame(ApiKey::Produce, |it| request.encode(it, VERSION).unwrap())
+    };
+    let (_, bodies) = client.send_together(ApiKey::Produce, (0..6).map(request).collect());
+    for (number, body) in (0..).zip(&bodies) {
+        let response = ProduceResponse::decode(&mut WireDecoder::new(body), VERSION).unwrap();
+        let partitions = response.responses[0].partition_responses.iter();
+        let offsets = Vec::from_iter(partitions.map(|it| it.base_offset));
+        assert_eq!(offsets, [number; FEW as usize]);
+    }
+}
+
+#[test]
 fn a_synced_journal_spares_each_partition_its_flush_and_costs_it_no_allocation() {
     let settings = [("num.shards", "1"), ("log.flush.interval.messages", "1")];
     let mut client = Client::of(TestNode::alone(MANY, &settings));
