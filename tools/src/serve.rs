@@ -102,6 +102,9 @@ pub fn run_node(
         note!("chiplog: {error}");
         return ExitCode::from(2);
     }
+    if let Some(directory) = config.log_dirs.first() {
+        security::kerberos::keep_rejected_keys_in(directory);
+    }
     let ended = serve(config, credentials, monitor)
         .inspect_err(|error| tracing::error!("the node ended: {error}"));
     logging::output::flush();
@@ -109,7 +112,7 @@ pub fn run_node(
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             note!("chiplog: {error}");
-            // The service is not restarted after status 2. Repeated starts would lock the principal.
+            // The service is not restarted after status 2, since no start succeeds before the key tab changes.
             match security::kerberos::has_rejected_keys() {
                 true => ExitCode::from(2),
                 false => ExitCode::FAILURE,

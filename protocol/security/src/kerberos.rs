@@ -31,7 +31,7 @@ pub use acceptor::{Acceptor, AcceptorExchange, AcceptorStep};
 pub use config_file::{adopt_configuration, restore_variable};
 pub use error::KerberosError;
 pub use initiator::{Initiator, InitiatorExchange};
-pub use rejected_keys::has_rejected_keys;
+pub use rejected_keys::{has_rejected_keys, keep_rejected_keys_in};
 pub use service::{HostName, Service};
 pub(crate) use settings::lacks_key_tab;
 pub use settings::{AcceptorSettings, InitiatorSettings, LOGIN_MODULE};

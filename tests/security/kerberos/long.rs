@@ -207,5 +207,6 @@ fn vector() -> Site {
     let mut site = site.with_user_in(&["OTHER.TEST"], "");
     site.other_kdcs[0].admin(&format!("delprinc krbtgt/{REALM}"));
     site.user = None;
+    site.refusal = format!("krbtgt/{REALM}@OTHER.TEST not found in Kerberos database");
     site
 }

@@ -146,6 +146,30 @@ fn a_stale_key_tab_does_not_lock_the_principal() {
 }
 
 #[test]
+fn restarts_with_a_stale_key_tab_do_not_lock_the_principal() {
+    let realm = Realm::new(HOUR);
+    let kdc = &realm.kdc;
+    kdc.admin("addpol -maxfailure 2 strict");
+    kdc.admin(&format!("modprinc -policy strict {BROKER}"));
+    let mut node = start(realm.setup_with_own_login());
+    node.kill();
+    kdc.change_key(BROKER, &kdc.path("new.keytab"));
+    for _ in 0..3 {
+        let failed = node.try_start_again().expect_err("the key is stale");
+        assert_eq!(kdc.logged(&["PREAUTH_FAILED"]), 1);
+        assert!(
+            failed.output.contains("chiplog.kerberos and restart"),
+            "{}",
+            failed.output
+        );
+        assert_eq!(failed.status.code(), Some(2));
+    }
+    fs::rename(kdc.path("new.keytab"), kdc.key_tab(BROKER)).unwrap();
+    node.start_again();
+    assert!(!node.log_directory().join("chiplog.kerberos").exists());
+}
+
+#[test]
 fn listeners_with_the_same_entry_share_their_tickets() {
     let realm = Realm::new(HOUR);
     let options = realm.kdc.options_with_logins(&[("KafkaServer", BROKER)]);

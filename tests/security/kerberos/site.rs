@@ -50,6 +50,8 @@ pub struct Site {
     pub host: &'static str,
     /// The only user who sees the topic; `None` if the login must fail.
     pub user: Option<&'static str>,
+    /// What chiplog's tool must say about a login that fails.
+    pub refusal: String,
     pub settings: Vec<(&'static str, String)>,
     /// For node and tool.
     pub variables: Vec<(&'static str, String)>,
@@ -82,6 +84,7 @@ impl Site {
             client: kdc.login(ALICE),
             host: "localhost",
             user: Some(ALICE),
+            refusal: String::new(),
             settings: vec![("sasl.kerberos.service.name", "kafka".to_owned())],
             variables: vec![("KRB5RCACHEDIR", kdc.path(""))],
             options_in: "KAFKA_OPTS",
@@ -157,6 +160,9 @@ impl Site {
                     (expected, expected),
                     "the tool of {tool:?} at {node:?}: {ended:?}"
                 );
+                let said = [&ended.stdout, &ended.stderr].map(|it| String::from_utf8_lossy(it));
+                let has_cause = said.iter().any(|it| it.contains(&self.refusal));
+                assert!(has_cause || *tool != Target::Chiplog, "{ended:?}");
             }
         }
     }

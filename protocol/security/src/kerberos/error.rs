@@ -61,6 +61,11 @@ impl KerberosError {
         Self::of_library(KDC_UNREACHABLE, "the KDC does not respond")
     }
 
+    /// The KDC has seen a wrong key, now or earlier.
+    pub(super) fn of_rejected_key() -> Self {
+        Self::of_library(PREAUTHENTICATION_FAILED, "Preauthentication failed")
+    }
+
     /// Says what has failed.
     pub(super) fn during(self, what: impl Display) -> Self {
         let message = format!("{what}: {}", self.message);

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use sha2::{Digest, Sha256};
+
 use super::config::Config;
 use super::config_syntax::words;
 use super::krb5::{self, Key};
@@ -37,6 +39,16 @@ impl Keys {
         }
         causes.dedup();
         Err(KerberosError::new(causes.join("; ")))
+    }
+
+    /// A number that changes with the keys, and is too short to reveal them.
+    pub fn digest(&self) -> u32 {
+        let mut hash = Sha256::new();
+        for key in &self.all {
+            hash.update(&key.bytes);
+        }
+        let hash = hash.finalize();
+        u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]])
     }
 
     /// Logs in at the KDC, and replaces the content of `cache`. Blocks.

@@ -15,7 +15,7 @@ pub struct Key {
     pub principal: String,
     version: u32,
     pub encryption_type: i32,
-    bytes: Vec<u8>,
+    pub(super) bytes: Vec<u8>,
 }
 
 /// The realm of names that have none.
