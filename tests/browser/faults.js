@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { browserTest, click, open, page, press, screenshot, shows, step } from "./chromium.js";
 
-/** The promised 5 s, and the time for which a busy machine may keep the browser waiting. */
-const CLAIM_MS_MAX = 5000 + 2000;
+/** The promised 5 s are counted in the page's own ticks, of which it gets none while a busy machine keeps it waiting. */
+const TICK_MS = 50;
+const CLAIM_TICKS_MAX = 5000 / TICK_MS;
 
 /**
  * Waits until the page shows these claims as current.
@@ -29,10 +30,48 @@ async function claimEnds(address, claim, ...faults) {
   await open(address);
   await claims(claim);
   await step(...faults);
-  const beginMs = performance.now();
-  await current(claim).first().waitFor({ state: "detached", timeout: CLAIM_MS_MAX });
-  console.log(
-    `${faults.join(", ")}: “${claim}” ended after ${(performance.now() - beginMs).toFixed(0)} ms`,
+  console.log(`${faults.join(", ")}: “${claim}” ended after ${await endsInTime(claim)} ms`);
+}
+
+/**
+ * Returns the time for which the page went on with a claim.
+ * @param {string} claim
+ */
+async function endsInTime(claim) {
+  const ticks = await ticksUntil(claim, false, CLAIM_TICKS_MAX);
+  assert(ticks < CLAIM_TICKS_MAX, `“${claim}” is still green after 5 s`);
+  return ticks * TICK_MS;
+}
+
+/**
+ * Watches the page for a time in which it checks the cluster again and again.
+ * @param {string} claim
+ */
+async function staysAway(claim) {
+  const ticks = await ticksUntil(claim, true, CLAIM_TICKS_MAX);
+  assert.equal(ticks, CLAIM_TICKS_MAX, `“${claim}” is green again`);
+}
+
+/**
+ * @param {string} claim
+ * @param {boolean} isGreen
+ * @param {number} ticksMax
+ * @returns {Promise<number>}
+ */
+function ticksUntil(claim, isGreen, ticksMax) {
+  return page.evaluate(
+    ({ claim, isGreen, ticksMax, tickMs }) =>
+      new Promise((resolve) => {
+        let ticks = 0;
+        const timer = setInterval(() => {
+          const marks = [...document.querySelectorAll("main .good")];
+          if (marks.some((it) => it.textContent === claim) !== isGreen && ++ticks < ticksMax)
+            return;
+          clearInterval(timer);
+          resolve(ticks);
+        }, tickMs);
+      }),
+    { claim, isGreen, ticksMax, tickMs: TICK_MS },
   );
 }
 
@@ -92,9 +131,63 @@ if (process.argv[3] === "kraft") {
   });
 
   browserTest("no other voter is safe to stop after one was killed", async () => {
+    await open("/groups");
+    await claims("Stable");
     await claimEnds("/brokers", "Yes", "kill 3");
     await shows(/Broker 3 [^A-Z]*Down/, "Voter 3 does not fetch");
     await open("/brokers/1", "Not safe to stop", "The metadata quorum would lose its majority");
+  });
+
+  browserTest("a group is not stable while its partition is offline", async () => {
+    for (const address of ["/groups", "/groups/billing", "/"]) {
+      await open(address, "billing", /1 partition (is )?offline/);
+      assert.equal(await current("Stable").count(), 0);
+    }
+  });
+} else if (process.argv[3] === "controller") {
+  faultTest("a broker is cut off from the quorum", ["repair quorum 2"], async () => {
+    await claimEnds("/", "Healthy", "cut quorum 2");
+    await shows("Broker 2 is cut off from the quorum");
+  });
+
+  faultTest("the only controller freezes", ["thaw controller 101"], async () => {
+    await claimEnds("/brokers", "Caught up", "freeze controller 101");
+    await shows("The metadata quorum is lost");
+  });
+} else if (process.argv[3] === "controllers") {
+  for (const id of [101, 102, 103]) {
+    faultTest(`controller ${id} freezes`, [`thaw controller ${id}`], async () => {
+      await claimEnds("/", "Healthy", `freeze controller ${id}`);
+      await shows(`Voter ${id} does not fetch`);
+      await staysAway("Healthy");
+    });
+  }
+
+  browserTest("all controllers are killed", async () => {
+    await claimEnds("/brokers", "In sync", "kill controllers");
+    await shows("The metadata quorum is lost");
+  });
+
+  browserTest("the console's own node is killed", async () => {
+    await step("kill 1");
+    await shows("Disconnected");
+    assert.equal(await page.locator(".good").count(), 0);
+  });
+} else if (process.argv[3] === "no-controller") {
+  browserTest("the only broker that may be the controller stops", async () => {
+    await claimEnds("/brokers/1", "Safe to stop", "stop 2");
+    await staysAway("Safe to stop");
+  });
+
+  browserTest("ZooKeeper is killed", async () => {
+    await claimEnds("/brokers/1", "In sync", "kill zookeeper");
+    await shows("ZooKeeper is lost");
+  });
+} else if (process.argv[3] === "full") {
+  browserTest("the disk of the metadata log is full", async () => {
+    await claimEnds("/", "Healthy", "fill");
+    await page.getByRole("link", { name: "has a full disk" }).first().click();
+    await shows("Disk full", /disk\/data Full/);
   });
 } else if (process.argv[3] === "disk") {
   faultTest("a disk hangs", ["thaw"], async () => {
@@ -117,9 +210,38 @@ if (process.argv[3] === "kraft") {
   });
 
   faultTest("the link between a follower and its leader is cut", ["repair 2"], async () => {
-    await claimEnds("/", "Healthy", "cut 3 2", "produce 2");
+    await claimEnds("/", "Healthy", "cut 3 2", "produce 2 orders");
     await shows("Broker 2 waits for a follower");
     await screenshot("follower-cut");
+  });
+
+  faultTest("a new leader is cut off from a follower", ["repair 1", "repair 2"], async () => {
+    await claimEnds("/", "Healthy", "cut 3 1", "cut 3 2", "produce 2 triple");
+    await step("elect 1 triple");
+    await shows("Broker 1 waits for a follower");
+    await staysAway("Healthy");
+    await open("/brokers/3", "May be behind");
+  });
+
+  browserTest("data from before the end of a fault is not green", async () => {
+    await open("/brokers");
+    await claims("Yes");
+    /** @type {Partial<HealthJson>} */
+    let reported = { silent: [3] };
+    await page.route("**/api/health", async (route) => {
+      const json = { ...(await (await route.fetch()).json()), ...reported };
+      await route.fulfill({ json });
+    });
+    try {
+      await shows("Broker 3 is not responding");
+      // The broker is fenced, and the list that would show the consequences is late.
+      await page.route("**/api/brokers*", () => {});
+      reported = { down: [3] };
+      await staysAway("Yes");
+    } finally {
+      await page.unrouteAll({ behavior: "ignoreErrors" });
+      await page.goto("about:blank");
+    }
   });
 
   faultTest("ZooKeeper freezes", ["thaw zookeeper"], async () => {
@@ -135,9 +257,7 @@ if (process.argv[3] === "kraft") {
     ]) {
       await claims("Healthy");
       await stop();
-      await current("Healthy")
-        .waitFor({ state: "detached", timeout: CLAIM_MS_MAX })
-        .finally(resume);
+      await endsInTime("Healthy").finally(resume);
     }
   });
 

@@ -71,6 +71,8 @@ browserTest("a user without Read sees no record, also not one that was shown bef
   assert.match(response, /^403 /);
   assert.doesNotMatch(response, /confidential/);
   await open("/topics", "salaries Healthy", "1–1 of 1");
+  assert.equal(await page.locator("main .good").count(), 0, "bob cannot see a disk that fails");
+  await open("/", "Healthy, partly checked", "are not checked");
   await open("/topics/unlisted", "Not allowed");
   await open("/acls", "Not allowed");
 });

@@ -88,10 +88,19 @@ const REFUSALS = [
   ["group/delete", "join @ @", "has members"],
 ];
 
+if (process.argv[3] === "share") {
+  REFUSALS.push(
+    ["group/commit-offsets", "share-commit @ @ 7", "offset in partition 0 has changed"],
+    ["group/commit-offsets", "share-join @ @", "has members"],
+    ["group/delete", "share-commit @ @ 7", "offsets have changed"],
+    ["group/delete", "share-join @ @", "has members"],
+  );
+}
+
 /** Creates a topic with ten records, and a group of the same name at its offset 2. */
-async function prepare() {
+async function prepare(commit = "commit") {
   const name = `n${++nameCount}`;
-  await step(`create ${name}`, `produce ${name} 10 old`, `commit ${name} ${name} 2`);
+  await step(`create ${name}`, `produce ${name} 10 old`, `${commit} ${name} ${name} 2`);
   return name;
 }
 
@@ -108,7 +117,11 @@ function stateOf(name) {
   ];
   return Promise.all(
     columns.map(async ([route, member]) => {
-      const { items = [] } = await (await page.request.get(`${consoleUrl}api/${route}`)).json();
+      const get = async () => (await page.request.get(`${consoleUrl}api/${route}`)).json();
+      let list = await get();
+      // In a cluster the leader of a new partition may learn of it after this node.
+      for (let asked = 1; list.warnings?.length && asked < 1000; asked++) list = await get();
+      const { items = [] } = list;
       return items.flatMap((/** @type {Record<string, unknown>} */ it) => it[member] ?? []);
     }),
   );
@@ -116,7 +129,7 @@ function stateOf(name) {
 
 for (const [route, stepOfOther, reason] of REFUSALS) {
   browserTest(`${route} changes nothing after ${stepOfOther}`, async () => {
-    const name = await prepare();
+    const name = await prepare(stepOfOther.startsWith("share-") ? "share-commit" : "commit");
     const action = await FORMS[route](name);
     await step(stepOfOther.replaceAll("@", name));
     const before = await stateOf(name);

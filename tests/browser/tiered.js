@@ -12,4 +12,5 @@ browserTest("a tiered topic shows its tiers, and why a segment is not copied", a
   await columnBegins("partitions", "Local start", ["200"]);
   await columnBegins("partitions", "Waiting", ["1"]);
   await screenshot("tiered");
+  await open("/topics", "t Tiering fails", "Tiered storage fails for t");
 });

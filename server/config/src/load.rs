@@ -81,6 +81,13 @@ impl ServerConfig {
         self.kraft.is_some()
     }
 
+    /// `log.dirs`, and `metadata.log.dir` if the node uses it and it is not among them.
+    pub fn directories_in_use(&self) -> impl Iterator<Item = &PathBuf> {
+        let is_own = |path: &&PathBuf| self.zookeeper.is_none() && !self.log_dirs.contains(path);
+        let of_metadata = self.metadata_log_dir.as_ref().filter(is_own);
+        self.log_dirs.iter().chain(of_metadata)
+    }
+
     /// Whether `authorizer.class.name` is set.
     pub fn has_authorizer(&self) -> bool {
         self.authorizer.is_some()

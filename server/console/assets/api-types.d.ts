@@ -30,6 +30,7 @@ interface LoginSessionJson {
 interface HealthJson {
   /** What the node's metadata comes from, if that does not respond. */
   lost: { source: "quorum" | "zookeeper"; ageMs: number } | null;
+  lacksController: boolean;
   down: number[];
   /** The metadata lists them as alive, but they have just not responded. */
   silent: number[];
@@ -38,13 +39,25 @@ interface HealthJson {
   stalledDisk: number[];
   /** Their in-sync followers have not fetched records that are about a second old. */
   waitingLeaders: number[];
+  /** The in-sync followers of those partitions. */
+  awaitedFollowers: number[];
+  /** They give no offset of a partition that they lead. */
+  failingLeaders: number[];
+  /** Topics with an error of tiered storage on this node. */
+  failingTiered: string[];
   silentVoters: number[];
   silentObservers: number[];
   /** Without one of these the quorum would have no majority. */
   neededVoters: number[];
+  /** Live brokers whose disks or partitions this user cannot check. */
+  unchecked: number[];
+  /** Whether the node may not describe the quorum. */
+  isQuorumUnchecked: boolean;
 }
 
 interface ClusterJson {
+  /** Of the topics that the user may not describe. */
+  hasHiddenProblems: boolean;
   clusterId: string | null;
   controllerId: number | null;
   nodeId: number;
@@ -64,6 +77,7 @@ interface ClusterJson {
 }
 
 interface LogDirectoryJson {
+  isFull: boolean;
   path: string;
   error: string | null;
   sizeBytes: Int64Text;
@@ -83,6 +97,7 @@ interface BrokerJson {
   replicas: number;
   outOfSync: number;
   isInSync: boolean;
+  hasOffline: boolean;
   isSafeToStop: boolean;
   sizeBytes: Int64Text | null;
   logDirs: LogDirectoryJson[];
@@ -196,6 +211,10 @@ interface GroupJson extends LagJson {
   members: number;
   topics: string[];
   topicCount: number;
+  /** These three are about the partitions of its topics, and those that store its state. */
+  offline: number;
+  underMinIsr: number;
+  brokers: number[];
 }
 
 interface GroupDetailJson extends GroupJson {

@@ -7,8 +7,10 @@ import { duration } from "./format.js";
 import { dataAgeMs, renewPolledData, useLiveData } from "./live-data.js";
 
 const HEALTH_INTERVAL_MS = 1000;
-/** The node's snapshot may be a second older than the request, and the page's timer late. */
-const STALE_AFTER_MS = 3750;
+/** By this much the node's snapshot may be older than a request. */
+const SNAPSHOT_AGE_MS = 500;
+/** With the age of the snapshot, this leaves the page's timer a second of the 5 s. */
+const STALE_AFTER_MS = 3500;
 
 /** The lists of `HealthJson` with a fault of a broker, the worst first. */
 export const BROKER_FAULTS = /** @type {const} */ ([
@@ -26,6 +28,11 @@ export const BROKER_FAULTS = /** @type {const} */ ([
     label: "Cut off from the quorum",
     phrase: "is cut off from the quorum",
   },
+  {
+    list: "failingLeaders",
+    label: "Does not serve a partition",
+    phrase: "does not serve a partition that it leads",
+  },
   { list: "waitingLeaders", label: "Waits for a follower", phrase: "waits for a follower" },
 ]);
 
@@ -33,6 +40,7 @@ export const BROKER_FAULTS = /** @type {const} */ ([
 let live;
 /** @type {string | undefined} */
 let drawnAge;
+let faultEndedAtMs = -Infinity;
 
 /** To be called before a page is drawn. */
 export function useHealth() {
@@ -42,12 +50,23 @@ export function useHealth() {
     isUrgent: true,
     load: async (signal, /** @type {HealthJson | undefined} */ previous) => {
       const now = await get("health", {}, signal);
-      const faults = (/** @type {HealthJson} */ it) => JSON.stringify({ ...it, lost: !it.lost });
+      const [before, after] = [findings(previous ?? now), findings(now)];
+      if (before.some((it) => !after.includes(it))) faultEndedAtMs = performance.now();
       // Requests that wait for a silent broker are given up.
-      if (previous && faults(previous) !== faults(now)) renewPolledData();
+      if (String(before) !== String(after)) renewPolledData();
       return now;
     },
   });
+}
+
+/**
+ * A text for each thing that the node has found.
+ * @param {HealthJson} faults
+ */
+function findings(faults) {
+  return Object.entries(faults).flatMap(([name, value]) =>
+    Array.isArray(value) ? value.map((item) => `${name} ${item}`) : value ? [name] : [],
+  );
 }
 
 /** The last response, and the error of the last request. */
@@ -61,6 +80,26 @@ export function staleAge() {
   const ageMs = Math.max(dataAgeMs(), (live?.ageMs ?? 0) + (faults?.lost?.ageMs ?? 0));
   const isStale = ageMs > STALE_AFTER_MS || faults?.lost || (faults && error);
   return isStale ? duration(Math.ceil(ageMs / 1000) * 1000) : undefined;
+}
+
+/**
+ * Whether the page has data from before the end of a fault. A fault often ends because the metadata
+ * has taken it in, as when a silent broker is fenced, and older data shows neither.
+ */
+export function isSettling() {
+  return performance.now() - faultEndedAtMs < dataAgeMs() + SNAPSHOT_AGE_MS;
+}
+
+/** What the node could not check for this user, if there is anything. */
+export function uncheckedText() {
+  const { unchecked = [], isQuorumUnchecked } = health().faults ?? {};
+  const sentences = [
+    unchecked.length > 0 &&
+      `The disks of ${unchecked.length > 1 ? "brokers" : "broker"} ${unchecked.join(", ")} are not checked. ` +
+        "That needs Describe on the cluster, and this console’s listener on each broker.",
+    isQuorumUnchecked && "The voters are not checked, since this node may not describe the quorum.",
+  ];
+  return sentences.filter(Boolean).join(" ");
 }
 
 /** Data ages without any event. */
@@ -86,5 +125,6 @@ export function faultAmong(brokers) {
 export function isMetadataReliable() {
   const { faults } = health();
   const hasNone = BROKER_FAULTS.every(({ list }) => list === "down" || !faults?.[list].length);
-  return faults !== undefined && hasNone && !staleAge();
+  const isCurrent = faults?.lacksController === false && !staleAge() && !isSettling();
+  return isCurrent && hasNone && !uncheckedText();
 }

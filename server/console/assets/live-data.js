@@ -11,7 +11,7 @@ export const POLL_INTERVAL_MS = 2000;
 const PAUSE_PER_REQUEST_TIME = 4;
 /** Brokers log each denied request. */
 const FORBIDDEN_INTERVAL_MS = 60_000;
-const TIMER_INTERVAL_MS = 250;
+const TIMER_INTERVAL_MS = 100;
 
 /**
  * @template Data

@@ -9,6 +9,7 @@ mod groups;
 mod health;
 mod login;
 mod monitoring_login;
+mod partition_faults;
 mod quorum;
 mod reassignments;
 mod records;
@@ -16,9 +17,11 @@ mod tiering;
 mod topic_changes;
 mod topics;
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use config::http::{WebConsoleRecordReadPolicy, WebConsoleSettings};
+use controller::MetadataImage;
 use http::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -301,6 +304,12 @@ impl WebConsoleApiCall<'_> {
         let given = self.parameters(&[more, &LIST_PARAMETERS].concat())?;
         let query = WebConsoleListPageQuery::parse(&given, columns)?;
         Ok((given, query))
+    }
+
+    /// The node's own metadata, with all topics.
+    fn image(&self) -> WebConsoleApiResult<Arc<MetadataImage>> {
+        let missing = || WebConsoleApiErrorKind::Starting.because("The node has no metadata yet.");
+        self.console.monitor.image().ok_or_else(missing)
     }
 
     fn body<T: DeserializeOwned>(&self) -> WebConsoleApiResult<T> {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use controller::MetadataImage;
 use protocol::ids::BrokerId;
 use protocol::messages::describe_quorum::ReplicaState;
 use status::MetadataSourceState::{self, Responding, Silent};
@@ -13,7 +14,7 @@ use status::{NodeStatus, QuorumReplicas, ShardUnresponsiveError};
 use crate::cluster::probe::PROBE_SILENCE_MAX;
 
 /// However many pages are open, the source of the metadata is asked at most this often.
-const ASK_INTERVAL: Duration = Duration::from_millis(900);
+const ASK_INTERVAL: Duration = Duration::from_millis(500);
 /// Two failures with more time between them may belong to different outages.
 const SAME_OUTAGE_WITHIN: Duration = Duration::from_secs(10);
 /// An idle member of the quorum fetches every 500 ms.
@@ -88,6 +89,20 @@ pub fn not_fetching(quorum: &QuorumReplicas, replicas: &[ReplicaState]) -> BTree
         silent.remove(&replica.replica_id);
     }
     silent
+}
+
+/// The live brokers that have not fetched lately. A new leader does not list one that has never reached it.
+pub fn brokers_not_fetching(quorum: &QuorumReplicas, image: &MetadataImage) -> BTreeSet<i32> {
+    // A combined node follows the metadata as a voter.
+    let members = [&quorum.voters[..], &quorum.observers].concat();
+    let silent = not_fetching(quorum, &members);
+    let is_fetching =
+        |id: &i32| !silent.contains(id) && members.iter().any(|it| it.replica_id == *id);
+    let brokers = image.brokers();
+    let brokers = brokers.filter(|it| !it.fenced && !it.is_migrating_zk_broker);
+    let ids = brokers.map(|it| it.id.0);
+    ids.filter(|id| !quorum.voters.is_empty() && !is_fetching(id))
+        .collect()
 }
 
 fn has_majority(quorum: &QuorumReplicas) -> bool {

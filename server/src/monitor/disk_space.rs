@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use broker::shard::Shard;
-use config::ServerConfig;
 use engine::DiskSpace;
 use logging::rate_limit::LineLimit;
 use metrics::{MetricSamplesOfScrape, MetricSeries};
@@ -27,7 +26,7 @@ pub(super) struct DiskSpaceByLogDir(Mutex<HashMap<PathBuf, DiskSpace>>);
 impl DiskSpaceByLogDir {
     pub fn add_samples(&self, samples: &mut MetricSamplesOfScrape, node: &SharedNodeState) {
         let mut offline = 0;
-        for path in directories_of(&node.config) {
+        for path in node.config.directories_in_use() {
             let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
             let name = absolute.to_string_lossy();
             let labels = [(&*name).into()];
@@ -83,20 +82,13 @@ impl DiskSpaceByLogDir {
 
 /// Starts a timer for each directory, so that a stalled disk holds back only its own.
 pub(super) fn start(shard: &Rc<Shard>, monitor: &Arc<NodeHealthAndMetricsSource>) {
-    for path in directories_of(&shard.config) {
+    for path in shard.config.directories_in_use() {
         ring::spawn(measure_forever(
             shard.clone(),
             monitor.clone(),
             path.clone(),
         ));
     }
-}
-
-/// `log.dirs`, and `metadata.log.dir` if the node uses it and it is not among them.
-fn directories_of(config: &ServerConfig) -> impl Iterator<Item = &PathBuf> {
-    let is_own = |path: &&PathBuf| config.zookeeper.is_none() && !config.log_dirs.contains(path);
-    let of_metadata = config.metadata_log_dir.as_ref().filter(is_own);
-    config.log_dirs.iter().chain(of_metadata)
 }
 
 /// Ends when the directory goes offline.

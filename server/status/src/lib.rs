@@ -33,6 +33,9 @@ pub use state::{
 pub use tiered::{CopyWait, TieredPartition};
 pub use traffic::{NodeTrafficTotals, TopicTrafficTotals};
 
+/// What brokers know the console by, also in their logs and quotas.
+pub const CONSOLE_CLIENT_ID: &str = "chiplog-console";
+
 /// What other threads know of the node, from before its start until after its end. No method blocks unless it
 /// says so.
 pub trait NodeStatus: Send + Sync {

@@ -1,5 +1,6 @@
 //! Metrics and probes name topics and groups, so they need a login wherever the console does.
 
+use chiplog_tests::certificates;
 use chiplog_tests::secured_node::{SecuredNode, TOPIC, USER_PASSWORD};
 
 use super::*;
@@ -52,6 +53,23 @@ fn names_need_a_login_with_describe_on_the_cluster() {
     }
     assert_eq!(get_as(http, "/metrics", "bob", USER_PASSWORD).status, 403);
     assert_eq!(get_as(http, "/metrics", "alice", "wrong").status, 401);
+}
+
+#[test]
+fn a_bearer_token_is_verified_like_a_password() {
+    let secured = SecuredNode::start(setup_with(&[("chiplog.console.listener.name", "jwks")]));
+    let http = WebConsoleApiTestClient::of(&secured.node).http;
+    let get = |name: &str| {
+        let value = format!(
+            "Bearer {}",
+            certificates::text(&format!("{name}.jwt")).trim()
+        );
+        http.request("GET", "/metrics", &[("Authorization", &value)], b"")
+    };
+    assert!(get("alice").text_with_status(200).contains(TOPIC));
+    for name in ["forged", "expired"] {
+        assert!(!get(name).text_with_status(401).contains(TOPIC));
+    }
 }
 
 #[test]

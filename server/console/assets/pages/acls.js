@@ -24,7 +24,8 @@ export function aclsPage() {
       { title: "Principal", sort: "principal", kind: "wide", cell: ({ principal }) => principal },
       {
         title: "Permission",
-        cell: ({ permission }) => badge(words(permission), permission === "ALLOW" ? "good" : "bad"),
+        cell: ({ permission }) =>
+          badge(words(permission), permission === "ALLOW" ? "accent" : "bad"),
       },
       { title: "Operation", sort: "operation", cell: ({ operation }) => words(operation) },
       { title: "Type", cell: ({ resourceType }) => words(resourceType) },

@@ -79,9 +79,9 @@ function logDirectories({ id, logDirs, isUp }) {
             { title: "Path", kind: "wide", cell: ({ path }) => h("code", {}, path) },
             {
               title: "State",
-              cell: ({ error, totalBytes, usableBytes }) => {
+              cell: ({ error, totalBytes, usableBytes, isFull }) => {
                 const hangs = totalBytes !== null && usableBytes === null;
-                const fault = error ?? (hangs ? "Hangs" : null);
+                const fault = error ?? (hangs ? "Hangs" : isFull ? "Full" : null);
                 return fault === null ? status("Online", "good") : status(fault, "bad");
               },
             },

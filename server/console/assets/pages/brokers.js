@@ -69,9 +69,12 @@ export function brokerRoles({ isController, isThisNode }) {
 }
 
 /** @param {BrokerJson} broker */
-export function brokerHealth({ id, isUp, isInSync, outOfSync }) {
+export function brokerHealth({ id, isUp, isInSync, outOfSync, hasOffline }) {
   const fault = isUp ? faultAmong([id])?.label : "Down";
   if (fault) return status(fault, "bad");
+  if (hasOffline) return status("Has an offline partition", "warn");
+  if (isInSync && health().faults?.awaitedFollowers.includes(id))
+    return status("May be behind", "warn");
   return isInSync
     ? status("In sync", "good")
     : status(`${plural(outOfSync, "replica")} out of sync`, "warn");

@@ -2,7 +2,7 @@
 
 import { link, parameter } from "../address.js";
 import { h } from "../dom.js";
-import { count } from "../format.js";
+import { count, plural } from "../format.js";
 import { useApi } from "../live-data.js";
 import { countColumn, lagColumn, nameColumn } from "../widgets/columns.js";
 import { filterSelect } from "../widgets/controls.js";
@@ -66,9 +66,12 @@ export function groupList(topic) {
 }
 
 /** @param {GroupJson} group */
-export function groupState({ state, coordinator }) {
+export function groupState({ state, offline, underMinIsr, brokers }) {
   const [label, tone] = STATES.get(state) ?? [state, "idle"];
-  return (tone === "good" && faultStatus([coordinator])) || status(label, tone);
+  if (tone !== "good") return status(label, tone);
+  if (offline > 0) return status(`${plural(offline, "partition")} offline`, "bad");
+  if (underMinIsr > 0) return status(`${plural(underMinIsr, "partition")} below min. ISR`, "bad");
+  return faultStatus(brokers) ?? status(label, tone);
 }
 
 export function noGroups() {

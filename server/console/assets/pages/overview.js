@@ -3,7 +3,7 @@
 import { link } from "../address.js";
 import { h } from "../dom.js";
 import { bytes, bytesPerSecond, count, plural } from "../format.js";
-import { health } from "../health.js";
+import { health, uncheckedText } from "../health.js";
 import { useApi } from "../live-data.js";
 import { lagColumn, nameColumn, partitionColumns, partitionKey } from "../widgets/columns.js";
 import { badge, card, figureRow, meter, muted, pageHeader } from "../widgets/figures.js";
@@ -37,6 +37,7 @@ export function overviewPage() {
       ],
     }),
     problemBanner(cluster),
+    uncheckedText() !== "" && banner("accent", uncheckedText()),
     clusterFigures(cluster),
     setAside(cluster),
     h("div.section-header", {}, h("h2", {}, `Traffic of node ${cluster.nodeId}`), rangeChoice()),
@@ -47,18 +48,18 @@ export function overviewPage() {
 }
 
 /** @param {ClusterJson} cluster */
-function problems({ controllerId, brokersDown, offline, underMinIsr, underReplicated }) {
+function problems({ brokersDown, offline, underMinIsr, underReplicated, hasHiddenProblems }) {
   const down = Math.max(brokersDown, health().faults?.down.length ?? 0);
   /** @type {(number: number, noun: string, state: string, href: string) => View} */
   const line = (number, noun, state, href) =>
     number > 0 &&
     h("a", { href }, `${plural(number, noun)} ${number === 1 ? "is" : "are"} ${state}`);
   return [
-    controllerId === null && "There is no controller",
     line(down, "broker", "down", link(["brokers"])),
     line(offline, "partition", "offline", PROBLEM_TOPICS),
     line(underMinIsr, "partition", "below min.insync.replicas", PROBLEM_TOPICS),
     line(underReplicated, "partition", "under-replicated", PROBLEM_TOPICS),
+    hasHiddenProblems && "Partitions that you may not describe are offline or under-replicated",
   ].filter(Boolean);
 }
 

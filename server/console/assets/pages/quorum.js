@@ -3,13 +3,15 @@
 import { count, duration } from "../format.js";
 import { health } from "../health.js";
 import { useApi } from "../live-data.js";
-import { badge, card, muted, status } from "../widgets/figures.js";
+import { badge, card, faultStatus, muted, status } from "../widgets/figures.js";
 import { emptyState, whenLoaded } from "../widgets/states.js";
 import { table } from "../widgets/table.js";
 
 const TITLE = "Metadata quorum";
 /** As in the alert ChiplogKraftVoterBehind. */
 const BEHIND_MS = 5000;
+/** As in the node's check of health, which leaves out fenced brokers. */
+const FETCH_SILENCE_MS = 2000;
 
 /** @returns {View} Nothing in a cluster without a quorum. */
 export function quorumCard() {
@@ -67,9 +69,9 @@ function replicaTable({ leaderId, voters, observers }) {
 function replicaHealth({ id, sinceFetchMs, sinceCaughtUpMs }) {
   const { silentVoters = [], silentObservers = [] } = health().faults ?? {};
   const isSilent = [...silentVoters, ...silentObservers].includes(id);
-  if (isSilent || sinceFetchMs === null || sinceFetchMs > BEHIND_MS)
+  if (isSilent || sinceFetchMs === null || sinceFetchMs > FETCH_SILENCE_MS)
     return status("Not fetching", "bad");
   return sinceCaughtUpMs === null || sinceCaughtUpMs > BEHIND_MS
     ? status("Behind", "warn")
-    : status("Caught up", "good");
+    : (faultStatus([id]) ?? status("Caught up", "good"));
 }

@@ -3,7 +3,7 @@
 import { h } from "../dom.js";
 import { bytes, count, duration } from "../format.js";
 import { useApi } from "../live-data.js";
-import { muted, status } from "../widgets/figures.js";
+import { faultStatus, muted, status } from "../widgets/figures.js";
 import { emptyState } from "../widgets/states.js";
 import { listParameters, pagedList } from "../widgets/table.js";
 
@@ -64,6 +64,10 @@ function copyStatus({ leader, uncopied }) {
   if (leader === null) return status("no leader", "bad");
   if (!uncopied) return muted(`known to broker ${leader}`);
   const { reason, reasonText, error } = uncopied;
-  const tone = reason ? (TONES_OF_WAITS[reason] ?? "idle") : "good";
-  return h("span", { title: error ?? undefined }, status(reasonText ?? "up to date", tone));
+  const mark = reason
+    ? status(reasonText ?? reason, TONES_OF_WAITS[reason] ?? "idle")
+    : error
+      ? status("the store fails", "bad")
+      : (faultStatus([leader]) ?? status("up to date", "good"));
+  return h("span", { title: error ?? undefined }, mark);
 }

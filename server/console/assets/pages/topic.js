@@ -44,7 +44,7 @@ export function topicPage(session, name, tab) {
       badges: [
         topicHealth(topic),
         topic.isInternal && badge("Internal"),
-        topic.tiering && (topic.tiering.error ? badge("Tiering fails", "bad") : badge("Tiered")),
+        topic.tiering && badge("Tiered"),
       ],
       actions: session.canWrite && topicActions(topic),
     }),

@@ -3,6 +3,7 @@
 import { parameter } from "../address.js";
 import { h } from "../dom.js";
 import { bytes, bytesPerSecond, count } from "../format.js";
+import { health } from "../health.js";
 import { useApi } from "../live-data.js";
 import { countColumn } from "../widgets/columns.js";
 import { button, filterCheckbox } from "../widgets/controls.js";
@@ -98,8 +99,9 @@ export function topicsPage({ canWrite }) {
 }
 
 /** @param {TopicJson} topic */
-export function topicHealth({ offline, underReplicated, brokers }) {
+export function topicHealth({ name, offline, underReplicated, brokers }) {
   if (offline > 0) return status(`${count(offline)} offline`, "bad");
+  if (health().faults?.failingTiered.includes(name)) return status("Tiering fails", "bad");
   return underReplicated > 0
     ? status(`${count(underReplicated)} under-replicated`, "warn")
     : (faultStatus(brokers) ?? status("Healthy", "good"));

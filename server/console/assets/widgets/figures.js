@@ -3,7 +3,7 @@
 import { link } from "../address.js";
 import { h } from "../dom.js";
 import { count, UNKNOWN } from "../format.js";
-import { faultAmong, health, staleAge } from "../health.js";
+import { faultAmong, health, isSettling, staleAge, uncheckedText } from "../health.js";
 
 /** @typedef {"good" | "warn" | "bad" | "idle" | "accent"} StatusTone */
 
@@ -73,16 +73,19 @@ export function faultStatus(brokers) {
 }
 
 /**
- * Every claim of health passes here, and looks good only while it is current.
+ * Every claim of health passes here, and looks good only while it is current and all was checked.
  * @param {string} selector
  * @param {View} text
  * @param {StatusTone} tone
  */
 function toned(selector, text, tone) {
   if (tone !== "good") return h(selector, { class: tone }, text);
-  if (!health().faults) return h(selector, { class: "idle" }, "Not known");
-  const age = staleAge();
-  return h(selector, { class: age ? "idle" : tone }, text, age && ` ${age} ago`);
+  const [age, unchecked] = [staleAge(), uncheckedText()];
+  if (!health().faults || (!age && isSettling()))
+    return h(selector, { class: "idle" }, "Not known");
+  if (age) return h(selector, { class: "idle" }, text, ` ${age} ago`);
+  if (unchecked) return h(selector, { class: "idle", title: unchecked }, text, ", partly checked");
+  return h(selector, { class: tone }, text);
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import { link } from "../address.js";
 import { h } from "../dom.js";
-import { sentence } from "../format.js";
+import { plural, sentence } from "../format.js";
 import { BROKER_FAULTS, health, staleAge } from "../health.js";
 import { isPaused } from "../live-data.js";
 import { banner } from "./states.js";
@@ -42,7 +42,16 @@ export function faultLines() {
   );
   return [
     ...(faults.lost ? [LOST_SOURCES[faults.lost.source]] : []),
+    ...(faults.lacksController ? ["There is no controller."] : []),
     ...ofBrokers,
+    ...(faults.failingTiered.length > 0 ? [tieringLine(faults.failingTiered)] : []),
     ...faults.silentVoters.map((id) => `Voter ${id} does not fetch from the quorum’s leader.`),
   ];
+}
+
+/** @param {string[]} topics */
+function tieringLine([first, ...others]) {
+  const more = others.length > 0 ? ` and ${plural(others.length, "other topic")}` : "";
+  const href = link(["topics", first, "tiering"]);
+  return ["Tiered storage fails for ", h("a", { href }, first), `${more}.`];
 }

@@ -3,15 +3,15 @@
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
-use controller::MetadataImage;
 use protocol::ids::BrokerId;
 use protocol::messages::metadata::MetadataResponseBroker;
 use replication::restart_checks::{
     LISTED_PARTITIONS_MAX, PartitionRiskOnBrokerStop, PartitionStateForRestartCheck,
 };
 use serde_json::{Value, json};
-use status::{NodeStatus, WebConsoleClusterMode};
+use status::WebConsoleClusterMode;
 
+use super::partition_faults::{PartitionFaults, min_isr_lookup};
 use super::{WebConsoleApiCall, merged};
 use crate::cluster::log_dirs::WebConsoleLogDirSizes;
 use crate::cluster::metadata::{WebConsoleClusterMetadata, is_under_replicated, leader_of};
@@ -33,6 +33,7 @@ struct WebConsoleBrokerRow<'a> {
     /// The verdicts are those of the probes, which judge all topics.
     is_behind: bool,
     is_needed: bool,
+    has_offline: bool,
 }
 
 pub(super) fn cluster(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
@@ -40,11 +41,11 @@ pub(super) fn cluster(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value
     let monitor = &*call.console.monitor;
     let (metadata, sizes) = (call.cluster.metadata()?, call.cluster.all_sizes()?);
     let brokers = rows(call, &metadata);
-    let image = monitor.image();
-    let mut min_isr_of = image.as_ref().map(|image| min_isr_lookup(monitor, image));
+    let image = call.image()?;
+    let mut min_isr_of = min_isr_lookup(monitor, &image);
     let (mut partitions, mut under_replicated, mut under_min_isr, mut offline) = (0, 0, 0, 0);
     for topic in metadata.topics.values() {
-        let min_isr = min_isr_of.as_mut().map_or(1, |of| of(&topic.name));
+        let min_isr = min_isr_of(&topic.name);
         partitions += topic.partitions.len();
         for partition in &topic.partitions {
             let has_leader = leader_of(partition).is_some();
@@ -52,6 +53,12 @@ pub(super) fn cluster(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value
             offline += usize::from(!has_leader);
             under_replicated += usize::from(is_under_replicated(partition));
             under_min_isr += usize::from(has_leader && partition.isr_nodes.len() < needed);
+        }
+    }
+    let mut hidden = PartitionFaults::default();
+    for topic in image.topics() {
+        if !metadata.topics.contains_key(&*topic.name) {
+            hidden.add(&image, &topic.name, min_isr_of(&topic.name), None);
         }
     }
     let mode = match call.cluster.listener.mode {
@@ -89,6 +96,7 @@ pub(super) fn cluster(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value
         "underReplicated": under_replicated,
         "underMinIsr": under_min_isr,
         "offline": offline,
+        "hasHiddenProblems": hidden.offline + hidden.under_replicated > 0,
         "sizeBytes": long_as_text(sum_of_known(metadata.topics.keys().map(|it| sizes.of_topic(it)))),
     }))
 }
@@ -167,6 +175,7 @@ fn rows<'a>(
                         .is_some_and(|adding| adding.contains(&id.0));
                 let risk = state.stop_risk(id, min_isr, is_alive);
                 row.is_behind |= is_behind;
+                row.has_offline |= partition.leader.is_none();
                 row.is_needed |= risk.is_some_and(PartitionRiskOnBrokerStop::blocks_stop);
                 if let Some(topic) = visible {
                     row.replicas += 1;
@@ -192,21 +201,6 @@ fn replicas_being_added(call: &WebConsoleApiCall<'_>) -> WebConsolePartitionMap<
     topics.collect()
 }
 
-/// Looks up `min.insync.replicas`. Deriving a topic's settings is slow, so the default is derived once.
-fn min_isr_lookup(monitor: &dyn NodeStatus, image: &MetadataImage) -> impl FnMut(&str) -> usize {
-    let mut default = None;
-    move |topic| {
-        let derive = || monitor.min_insync_replicas(image, topic);
-        match image
-            .topic_overrides(topic)
-            .contains_key("min.insync.replicas")
-        {
-            true => derive(),
-            false => *default.get_or_insert_with(derive),
-        }
-    }
-}
-
 impl WebConsoleBrokerRow<'_> {
     fn host(&self) -> &str {
         self.alive.map_or("", |broker| &broker.host)
@@ -229,6 +223,7 @@ impl WebConsoleBrokerRow<'_> {
             json!({
                 "path": directory.path,
                 "error": directory.error,
+                "isFull": directory.is_full,
                 "sizeBytes": long_as_text(directory.log_bytes),
                 "totalBytes": long_as_text(directory.total_bytes),
                 "usableBytes": long_as_text(directory.usable_bytes),
@@ -246,6 +241,7 @@ impl WebConsoleBrokerRow<'_> {
             "replicas": self.replicas,
             "outOfSync": self.out_of_sync,
             "isInSync": self.alive.is_some() && !self.is_behind,
+            "hasOffline": self.has_offline,
             "isSafeToStop": !self.is_needed,
             "sizeBytes": long_as_text(sizes.of_broker(id)),
             "logDirs": directories.collect::<Value>(),

@@ -4,6 +4,7 @@ use client::{ClientTopicPartition, GroupMemberDescription};
 use protocol::messages::streams_group_describe::TaskIds;
 use serde_json::{Value, json};
 
+use super::partition_faults::{PartitionFaults, min_isr_lookup};
 use super::{WebConsoleApiCall, merged};
 use crate::cluster::groups::{MemberTasks, WebConsoleGroupSummary};
 use crate::cluster::lag::Lag;
@@ -59,7 +60,15 @@ pub(super) fn list(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
         "lag" => Number(lag.records),
         _ => Position,
     });
-    Ok(page.into_json(|(group, lag)| summary_json(group, lag)))
+    let image = call.image()?;
+    let mut min_isr_of = min_isr_lookup(&*call.console.monitor, &image);
+    Ok(page.into_json(|(group, lag)| {
+        summary_json(
+            group,
+            lag,
+            &PartitionFaults::of_group(&image, &mut min_isr_of, group),
+        )
+    }))
 }
 
 pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
@@ -81,7 +90,13 @@ pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Valu
         "offsetsDigest": group.offsets_digest(),
         "lagByTopic": topics.collect::<Value>(),
     });
-    Ok(merged(summary_json(&summary, summary.lag()), details))
+    let image = call.image()?;
+    let mut min_isr_of = min_isr_lookup(&*call.console.monitor, &image);
+    let faults = PartitionFaults::of_group(&image, &mut min_isr_of, &summary);
+    Ok(merged(
+        summary_json(&summary, summary.lag(), &faults),
+        details,
+    ))
 }
 
 pub(super) fn offsets(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
@@ -139,8 +154,11 @@ pub(super) fn members(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value
     Ok(page.into_json(|(member, lag)| member_json(member, group.tasks.get(&member.id), lag)))
 }
 
-fn summary_json(group: &WebConsoleGroupSummary, lag: Lag) -> Value {
+fn summary_json(group: &WebConsoleGroupSummary, lag: Lag, faults: &PartitionFaults) -> Value {
     json!({
+        "offline": faults.offline,
+        "underMinIsr": faults.under_min_isr,
+        "brokers": faults.brokers,
         "name": group.name,
         "state": group.state,
         "type": group.group_type,

@@ -6,45 +6,50 @@ use std::thread;
 use replication::restart_checks::BrokerSafeToStopReport;
 use serde_json::{Value, json};
 use status::MetadataSourceState::{Responding, Silent};
-use status::{QuorumReplicas, WebConsoleClusterMode};
+use status::{QuorumReplicas, ShardUnresponsiveError, WebConsoleClusterMode};
 
-use super::WebConsoleApiCall;
+use super::{WebConsoleApiCall, tiering};
 use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult};
-use crate::watch::not_fetching;
+use crate::watch::{brokers_not_fetching, not_fetching};
 
 pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     call.parameters(&[])?;
     let (watch, monitor) = (&call.console.watch, &*call.console.monitor);
     // A frozen node may be both a broker and the controller, and is then waited for only once.
     let (brokers, source) = thread::scope(|scope| {
-        let ask = || watch.metadata_source(monitor);
+        let ask = || -> Result<_, ShardUnresponsiveError> {
+            Ok((
+                watch.metadata_source(monitor)?,
+                monitor.tiered_partitions(None)?,
+            ))
+        };
         let asking = thread::Builder::new().spawn_scoped(scope, ask);
         let brokers = call.cluster.probe_brokers();
         let source =
             asking.map_or_else(|_| ask(), |it| it.join().expect("a panic ends the process"));
         (brokers, source)
     });
-    let source =
+    let (source, tiered) =
         source.map_err(|it| WebConsoleApiErrorKind::Unavailable.because(it.to_string()))?;
     let (brokers, listener) = (brokers?, call.cluster.listener);
     let (quorum, silence) = match source {
         Responding(quorum) => (quorum, None),
         Silent(time) => (QuorumReplicas::default(), Some(time)),
     };
+    let (metadata, image) = (call.cluster.metadata()?, call.image()?);
+    let is_kraft = matches!(listener.mode, WebConsoleClusterMode::Kraft { .. });
     let lost = silence.map(|time| {
-        let is_kraft = matches!(listener.mode, WebConsoleClusterMode::Kraft { .. });
         json!({ "source": if is_kraft { "quorum" } else { "zookeeper" }, "ageMs": time.as_millis() as u64 })
     });
     let down = watch.brokers_down(monitor);
-    let mut silent_observers = not_fetching(&quorum, &quorum.observers);
-    // A combined node follows the metadata as a voter.
-    let silent_voters = not_fetching(&quorum, &quorum.voters);
-    silent_observers.extend(
-        silent_voters
+    let mut cut_off = brokers_not_fetching(&quorum, &image);
+    cut_off.retain(|id| !brokers.silent.contains(id));
+    // Also those that the console cannot ask, since they lack its listener.
+    let unchecked = image.brokers().map(|it| it.id.0).filter(|id| {
+        [&down, &brokers.silent, &brokers.checked]
             .iter()
-            .filter(|id| !brokers.silent.contains(id)),
-    );
-    silent_observers.retain(|id| listener.brokers.contains_key(id));
+            .all(|it| !it.contains(id))
+    });
     let voters = quorum.voters.iter().map(|it| it.replica_id);
     let needed_voters = voters.filter(|id| {
         let mut report = BrokerSafeToStopReport::default();
@@ -53,14 +58,20 @@ pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Valu
     });
     Ok(json!({
         "lost": lost,
+        "lacksController": silence.is_none() && metadata.controller.is_none(),
         "down": down,
         "silent": brokers.silent,
         "offlineDirectory": brokers.with_offline_directory,
         "fullDisk": brokers.with_full_disk,
         "stalledDisk": brokers.with_stalled_disk,
         "waitingLeaders": brokers.waiting_for_followers,
-        "silentVoters": silent_voters,
-        "silentObservers": silent_observers,
+        "awaitedFollowers": brokers.awaited_followers,
+        "failingLeaders": brokers.with_unserved_partition,
+        "failingTiered": tiering::failing_topics(&tiered, &metadata),
+        "silentVoters": not_fetching(&quorum, &quorum.voters),
+        "silentObservers": cut_off,
         "neededVoters": needed_voters.collect::<Value>(),
+        "unchecked": unchecked.collect::<Value>(),
+        "isQuorumUnchecked": is_kraft && silence.is_none() && quorum.voters.is_empty(),
     }))
 }

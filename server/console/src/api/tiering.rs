@@ -3,12 +3,14 @@
 //! Offsets come from the leaders. Kafka's protocol has neither remote sizes nor what is not copied, so those come from
 //! the node's memory: the second only for the partitions that it leads.
 
+use std::collections::BTreeSet;
+
 use client::ClientIsolationLevel::ReadUncommitted;
 use serde_json::{Value, json};
 use status::TieredPartition;
 
 use super::WebConsoleApiCall;
-use crate::cluster::metadata::{WebConsoleTopicMetadata, leader_of};
+use crate::cluster::metadata::{WebConsoleClusterMetadata, WebConsoleTopicMetadata, leader_of};
 use crate::cluster::offsets::{EARLIEST, EARLIEST_LOCAL, LATEST, LATEST_TIERED};
 use crate::error::WebConsoleApiResult;
 use crate::paging::WebConsoleSortKey::{Number, Position};
@@ -64,6 +66,16 @@ pub(super) fn summary(call: &WebConsoleApiCall<'_>, topic: &WebConsoleTopicMetad
         "remoteBytes": long_as_text(sizes.sum::<Option<i64>>()),
         "error": led_here(call, topic).iter().find_map(error_of),
     })
+}
+
+/// The topics of which this node cannot copy, read or delete a partition's segments, and that the user may describe.
+pub(super) fn failing_topics(
+    led: &[TieredPartition],
+    metadata: &WebConsoleClusterMetadata,
+) -> BTreeSet<String> {
+    let failing = led.iter().filter(|it| error_of(it).is_some());
+    let shown = failing.filter(|it| metadata.topics.contains_key(&*it.topic));
+    shown.map(|it| it.topic.to_string()).collect()
 }
 
 fn led_here(call: &WebConsoleApiCall<'_>, topic: &WebConsoleTopicMetadata) -> Vec<TieredPartition> {

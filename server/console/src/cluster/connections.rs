@@ -19,8 +19,6 @@ use security::tls::{TlsClientContext, TlsServerContext};
 use super::WebConsoleClusterAccessContext;
 use super::snapshot_cache::WebConsoleSessionResultCaches;
 
-/// What brokers' logs and quotas know the console by.
-const CLIENT_ID: &str = "chiplog-console";
 /// For how long a broker that has failed is left out, so that a page does not wait for it in each step.
 const FAILURE_KEPT_FOR: Duration = Duration::from_secs(5);
 /// The next connection logs in again, so a session ends soon after its password was changed.
@@ -213,7 +211,7 @@ impl WebConsoleClusterAccessContext<'_> {
         let timeout = self.limited(self.silence_max)?;
         let credentials = self.client.credentials.clone();
         let settings = ToolClientSettings {
-            client_id: CLIENT_ID.to_owned(),
+            client_id: status::CONSOLE_CLIENT_ID.to_owned(),
             connector: ClientSecurityConnector::new(self.tls.clone(), credentials),
             request_timeout: timeout,
             connect_timeout: timeout,

@@ -13,6 +13,11 @@ use super::metadata::WebConsoleTopicMetadata;
 use super::{WebConsoleClusterAccessContext, WebConsolePartitionMap, sum_of_known, value_at};
 use crate::error::WebConsoleApiResult;
 
+/// A disk is full with less free space than this, or than a part of a small disk. That is twice the reserve of a
+/// chiplog broker, below which it may refuse records.
+const FREE_BYTES_MIN: i64 = 128 << 20;
+const FREE_ONE_IN_MIN: i64 = 32;
+
 #[derive(Default)]
 pub struct WebConsoleLogDirSizes {
     /// By broker, for those that have responded.
@@ -29,6 +34,7 @@ pub struct WebConsoleLogDirUsage {
     /// Of its file system.
     pub total_bytes: Option<i64>,
     pub usable_bytes: Option<i64>,
+    pub is_full: bool,
 }
 
 impl WebConsoleClusterAccessContext<'_> {
@@ -79,7 +85,7 @@ impl WebConsoleClusterAccessContext<'_> {
 
 impl WebConsoleLogDirSizes {
     fn add(&mut self, broker: i32, directory: DescribeLogDirsResult<'_>) {
-        let mut log_bytes = 0_i64;
+        let (mut log_bytes, is_full) = (0_i64, is_full(&directory));
         for topic in directory.topics {
             let of_topic = self.replicas.entry(topic.name.into_owned()).or_default();
             for log in topic.partitions {
@@ -99,6 +105,7 @@ impl WebConsoleLogDirSizes {
             log_bytes,
             total_bytes: known(directory.total_bytes),
             usable_bytes: known(directory.usable_bytes),
+            is_full,
         };
         self.directories.entry(broker).or_default().push(usage);
     }
@@ -124,4 +131,9 @@ impl WebConsoleLogDirSizes {
         let replicas = value_at(&self.replicas, topic, index)?;
         replicas.iter().find(|it| it.0 == broker).map(|it| it.1)
     }
+}
+
+pub fn is_full(directory: &DescribeLogDirsResult<'_>) -> bool {
+    let free_min = FREE_BYTES_MIN.min(directory.total_bytes / FREE_ONE_IN_MIN);
+    (0..free_min).contains(&directory.usable_bytes)
 }

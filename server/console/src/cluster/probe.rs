@@ -14,14 +14,12 @@ use protocol::messages::describe_cluster::DescribeClusterRequest;
 use protocol::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
 
 use super::WebConsoleClusterAccessContext;
+use super::log_dirs::is_full;
+use super::replication_progress::LeaderFaults;
 use crate::error::WebConsoleApiResult;
 
 /// After this silence a server counts as not responding.
 pub const PROBE_SILENCE_MAX: Duration = Duration::from_millis(1500);
-/// A disk is full with less free space than this, or than a part of a small disk. That is twice the reserve of a
-/// chiplog broker, below which it may refuse records.
-const FREE_BYTES_MIN: i64 = 128 << 20;
-const FREE_ONE_IN_MIN: i64 = 32;
 /// The node logs a denial even when it is only asked for the user's rights.
 const DENIAL_KEPT_FOR: Duration = Duration::from_secs(60);
 
@@ -36,7 +34,11 @@ pub struct ProbedBrokers {
     pub with_offline_directory: BTreeSet<i32>,
     pub with_full_disk: BTreeSet<i32>,
     pub with_stalled_disk: BTreeSet<i32>,
+    pub with_unserved_partition: BTreeSet<i32>,
     pub waiting_for_followers: BTreeSet<i32>,
+    pub awaited_followers: BTreeSet<i32>,
+    /// Those that have responded to all of the check. The others may have any fault.
+    pub checked: BTreeSet<i32>,
 }
 
 impl WebConsoleClusterAccessContext<'_> {
@@ -48,27 +50,23 @@ impl WebConsoleClusterAccessContext<'_> {
                 ..call.without_warnings()
             };
             let may_describe = call.may_describe_cluster()?;
-            let has_followers = call.listener.brokers.len() > 1;
-            let metadata = has_followers.then(|| self.metadata()).transpose()?;
+            let metadata = self.metadata()?;
             let brokers = call.listener.brokers.keys().map(|id| (*id, ()));
             let results = call.ask_each(brokers, |broker, ()| {
                 let directories = call.probe(broker, may_describe)?;
-                let waits = metadata
-                    .as_ref()
-                    .map(|it| call.waits_for_followers(broker, it));
-                Ok((directories, waits.transpose()? == Some(true)))
+                Ok((directories, call.check_leader(broker, &metadata)?))
             });
             let mut probed = ProbedBrokers::default();
             for (broker, result) in results {
                 match result {
-                    Ok((directories, waits)) => {
+                    Ok((directories, faults)) => {
                         probed.add_directories(broker, &directories);
-                        probed.waiting_for_followers.extend(waits.then_some(broker));
+                        probed.add_leader(broker, faults);
                     }
                     Err(error) if error.is_connection_error() || error.is_unavailable() => {
                         probed.silent.insert(broker);
                     }
-                    // A refusal is a response.
+                    // A refusal is a response, and leaves the broker unchecked.
                     Err(_) => {}
                 }
             }
@@ -120,14 +118,24 @@ impl WebConsoleClusterAccessContext<'_> {
 }
 
 impl ProbedBrokers {
+    fn add_leader(&mut self, broker: i32, faults: LeaderFaults) {
+        if faults.has_unserved {
+            self.with_unserved_partition.insert(broker);
+        }
+        if !faults.awaited_followers.is_empty() {
+            self.waiting_for_followers.insert(broker);
+        }
+        self.awaited_followers.extend(faults.awaited_followers);
+    }
+
     fn add_directories(&mut self, broker: i32, directories: &[DescribeLogDirsResult<'_>]) {
         for directory in directories {
-            let free_min = FREE_BYTES_MIN.min(directory.total_bytes / FREE_ONE_IN_MIN);
+            self.checked.insert(broker);
             if directory.error_code != 0 {
                 self.with_offline_directory.insert(broker);
             } else if directory.total_bytes > 0 && directory.usable_bytes < 0 {
                 self.with_stalled_disk.insert(broker);
-            } else if (0..free_min).contains(&directory.usable_bytes) {
+            } else if is_full(directory) {
                 self.with_full_disk.insert(broker);
             }
         }

@@ -1,18 +1,20 @@
-//! Finds leaders that wait for a follower, as behind a link that is cut between two other brokers. The metadata lists
-//! that follower as in sync until `replica.lag.time.max.ms` has passed.
+//! Checks that a leader serves and replicates its partitions. Behind a link that is cut between two other brokers, the
+//! metadata lists a follower as in sync until `replica.lag.time.max.ms` has passed.
 //!
-//! A leader waits if a high watermark is still below the log end that an earlier probe has seen.
+//! A partition is sound once its high watermark is seen at the log end from the start of the check. An error shows
+//! nothing: a new leader gives no high watermark until its followers have fetched.
 
-use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::collections::BTreeSet;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use client::ClientResult;
 use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
+use protocol::messages::metadata::MetadataResponsePartition;
 
-use super::metadata::WebConsoleClusterMetadata;
+use super::metadata::{WebConsoleClusterMetadata, WebConsoleTopicMetadata};
 use super::offsets::LATEST;
 use super::{WebConsoleClusterAccessContext, WebConsolePartitionMap, value_at};
 
@@ -20,97 +22,101 @@ use super::{WebConsoleClusterAccessContext, WebConsolePartitionMap, value_at};
 const CONSUMER: i32 = -1;
 /// With this one it returns the log end.
 const DEBUGGING_REPLICA: i32 = -2;
-/// Older log ends may be those of a deleted topic.
-const LOG_ENDS_KEPT_FOR: Duration = Duration::from_secs(5);
-/// The least time that followers have for the records that a probe has seen.
-const REPLICATION_TIME_MIN: Duration = Duration::from_millis(750);
+/// Before each request for high watermarks. Together they are the time that followers have.
+const PAUSES_MS: [u64; 6] = [0, 10, 40, 150, 300, 500];
 
-/// The log ends that a session has last seen, by leader.
+type Led<'m> = (&'m WebConsoleTopicMetadata, &'m MetadataResponsePartition);
+
+/// What is wrong with the partitions of one leader.
 #[derive(Default)]
-pub struct SeenLogEnds(Mutex<BTreeMap<i32, LeaderLogEnds>>);
-
-struct LeaderLogEnds {
-    seen_at: Instant,
-    ends: WebConsolePartitionMap<i64>,
-    was_waiting: bool,
-}
-
-impl SeenLogEnds {
-    pub fn release_expired(&self, now: Instant) {
-        let mut all = self.0.lock().expect("lock poisoned");
-        all.retain(|_, it| now.duration_since(it.seen_at) < LOG_ENDS_KEPT_FOR);
-    }
+pub struct LeaderFaults {
+    /// Whether it gives no offset of one.
+    pub has_unserved: bool,
+    /// The in-sync followers of those whose records are not committed. At least one of each has not fetched them.
+    pub awaited_followers: BTreeSet<i32>,
 }
 
 impl WebConsoleClusterAccessContext<'_> {
     /// Judges the topics that the user may describe.
-    pub(super) fn waits_for_followers(
+    pub(super) fn check_leader(
         &self,
         leader: i32,
         metadata: &WebConsoleClusterMetadata,
-    ) -> ClientResult<bool> {
-        let topics = metadata.topics.values().map(|topic| {
-            let led = topic
-                .partitions
-                .iter()
-                .filter(|it| it.leader_id == leader && it.isr_nodes.len() > 1);
-            let partitions = led.map(|it| ListOffsetsPartition {
+    ) -> ClientResult<LeaderFaults> {
+        let all = metadata.topics.values();
+        let all = all.flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
+        let mut pending: Vec<Led<'_>> = all.filter(|(_, it)| it.leader_id == leader).collect();
+        let mut replicated = pending.clone();
+        replicated.retain(|(_, it)| it.isr_nodes.len() > 1);
+        let ends = self.latest_offsets(leader, DEBUGGING_REPLICA, &replicated)?;
+        for pause_ms in PAUSES_MS {
+            thread::park_timeout(Duration::from_millis(pause_ms));
+            let committed = self.latest_offsets(leader, CONSUMER, &pending)?;
+            pending.retain(|led| {
+                offset_of(&committed, led).is_none_or(|it| Some(it) < offset_of(&ends, led))
+            });
+            if pending.is_empty() {
+                return Ok(LeaderFaults::default());
+            }
+        }
+        // Meanwhile a topic may have been deleted, or a leadership may have moved.
+        let later = WebConsoleClusterAccessContext {
+            begun_at: Instant::now(),
+            ..self.without_warnings()
+        };
+        let reloaded = later.metadata();
+        let topics = &reloaded.as_deref().unwrap_or(metadata).topics;
+        let mut faults = LeaderFaults::default();
+        for led @ (topic, partition) in &pending {
+            let now = topics.get(&topic.name).filter(|it| it.id == topic.id);
+            let now = now.and_then(|it| it.partition(partition.partition_index));
+            if let Some(now) = now.filter(|it| it.leader_id == leader) {
+                let followers = now.isr_nodes.iter().filter(|id| **id != leader);
+                match offset_of(&ends, led) {
+                    Some(_) => faults.awaited_followers.extend(followers),
+                    None => faults.has_unserved = true,
+                }
+            }
+        }
+        Ok(faults)
+    }
+
+    /// Leaves out the partitions with an error.
+    fn latest_offsets(
+        &self,
+        leader: i32,
+        replica_id: i32,
+        partitions: &[Led<'_>],
+    ) -> ClientResult<WebConsolePartitionMap<i64>> {
+        if partitions.is_empty() {
+            return Ok(WebConsolePartitionMap::new());
+        }
+        let topics = partitions.chunk_by(|a, b| a.0.name == b.0.name).map(|led| {
+            let partitions = led.iter().map(|(_, it)| ListOffsetsPartition {
                 partition_index: it.partition_index,
                 timestamp: LATEST,
                 ..Default::default()
             });
             ListOffsetsTopic {
-                name: topic.name.as_str().into(),
+                name: led[0].0.name.as_str().into(),
                 partitions: partitions.collect(),
             }
         });
-        let mut request = ListOffsetsRequest {
-            replica_id: CONSUMER,
-            topics: topics.filter(|it| !it.partitions.is_empty()).collect(),
+        let request = ListOffsetsRequest {
+            replica_id,
+            topics: topics.collect(),
             ..Default::default()
         };
-        if request.topics.is_empty() {
-            return Ok(false);
-        }
-        let asked_at = Instant::now();
-        let high_watermarks = self.latest_offsets(leader, &request)?;
-        request.replica_id = DEBUGGING_REPLICA;
-        let ends = self.latest_offsets(leader, &request)?;
-        let seen = &self.client.snapshots.log_ends;
-        seen.release_expired(asked_at);
-        let mut seen = seen.0.lock().expect("lock poisoned");
-        if let Some(recent) = seen.get(&leader)
-            && asked_at < recent.seen_at + REPLICATION_TIME_MIN
-        {
-            return Ok(recent.was_waiting);
-        }
-        let earlier = seen.get(&leader).into_iter();
-        let waits = earlier.flat_map(|it| &it.ends).any(|(topic, earlier)| {
-            earlier.iter().any(|(index, end)| {
-                let now =
-                    value_at(&high_watermarks, topic, *index).zip(value_at(&ends, topic, *index));
-                now.is_some_and(|(committed, present_end)| committed < end && end <= present_end)
-            })
-        });
-        let present = LeaderLogEnds {
-            seen_at: Instant::now(),
-            ends,
-            was_waiting: waits,
-        };
-        seen.insert(leader, present);
-        Ok(waits)
-    }
-
-    fn latest_offsets(
-        &self,
-        leader: i32,
-        request: &ListOffsetsRequest<'_>,
-    ) -> ClientResult<WebConsolePartitionMap<i64>> {
-        let topics = self.send(leader, request)?.topics.into_iter().map(|topic| {
+        let response = self.send(leader, &request)?;
+        let topics = response.topics.into_iter().map(|topic| {
             let known = topic.partitions.iter().filter(|it| it.error_code == 0);
             let offsets = known.map(|it| (it.partition_index, it.offset)).collect();
             (topic.name.into_owned(), offsets)
         });
         Ok(topics.collect())
     }
+}
+
+fn offset_of(offsets: &WebConsolePartitionMap<i64>, (topic, partition): &Led<'_>) -> Option<i64> {
+    value_at(offsets, &topic.name, partition.partition_index).copied()
 }

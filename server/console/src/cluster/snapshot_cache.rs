@@ -12,11 +12,10 @@ use super::groups::WebConsoleGroupSummary;
 use super::log_dirs::WebConsoleLogDirSizes;
 use super::metadata::WebConsoleClusterMetadata;
 use super::probe::{ProbedBrokers, RecentDenials};
-use super::replication_progress::SeenLogEnds;
 use crate::error::WebConsoleApiResult;
 
 /// From the start of its loading to the start of a call. The page relies on it when it states the age of its data.
-const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(1);
+const SNAPSHOT_AGE_MAX: Duration = Duration::from_millis(500);
 
 /// The snapshots of one session.
 #[derive(Default)]
@@ -26,7 +25,6 @@ pub struct WebConsoleSessionResultCaches {
     pub groups: WebConsoleClusterResultCache<Vec<WebConsoleGroupSummary>>,
     pub probe: WebConsoleClusterResultCache<ProbedBrokers>,
     pub denials: RecentDenials,
-    pub log_ends: SeenLogEnds,
 }
 
 pub struct WebConsoleClusterResultCache<T>(Mutex<Option<WebConsoleCachedClusterResult<T>>>);
@@ -44,7 +42,6 @@ impl WebConsoleSessionResultCaches {
         self.log_dirs.release_expired(now);
         self.groups.release_expired(now);
         self.probe.release_expired(now);
-        self.log_ends.release_expired(now);
     }
 
     pub fn clear(&self) {

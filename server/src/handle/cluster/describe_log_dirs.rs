@@ -102,7 +102,12 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         }
     }
     let (directories, config) = (shard.node.directories.clone(), shard.config.clone());
-    let states = ring::offload_concurrent(move || directories.states(&config.log_dirs)).await;
+    // The console watches the disk of the metadata log too. Other clients would take it for a place for replicas.
+    let paths = match request.client_id() == status::CONSOLE_CLIENT_ID {
+        true => config.directories_in_use().cloned().collect(),
+        false => config.log_dirs.clone(),
+    };
+    let states = ring::offload_concurrent(move || directories.states(&paths)).await;
     let mut cordoned = shard.node.directories.cordoned_ids();
     cordoned.retain(|_| cordons::are_recorded(&shard.image()));
     let disks = shard.node.directories.disks();
