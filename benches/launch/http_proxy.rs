@@ -14,8 +14,6 @@ const BUFFER_BYTES: usize = 256 << 10;
 const SLOW_DOWN: &str = "<Error><Code>SlowDown</Code></Error>";
 const NEEDS_CHECKSUM: &str =
     "<Error><Code>InvalidRequest</Code><Message>Content-MD5 is required</Message></Error>";
-/// What a client reads from the responses that begin and complete an upload in parts.
-const UPLOADED: &str = "<Result><UploadId>0</UploadId><ETag>0</ETag></Result>";
 
 /// The proxy, which serves no more requests once it is dropped.
 pub struct HttpProxy {
@@ -47,8 +45,6 @@ pub enum Fault {
     StallResponse,
     /// The connection is closed in the middle of its body, or of the response's body if it has none.
     CutBody,
-    /// It gets the response of a successful upload, and has no effect.
-    Discard,
     /// It gets the response of a bucket with Object Lock to an upload without a checksum.
     NeedsChecksum,
 }
@@ -66,8 +62,6 @@ struct State {
     latency: Duration,
     rule: Option<Rule>,
     requests: Vec<Request>,
-    uploaded_bytes: u64,
-    downloaded_bytes: u64,
     faults: usize,
     stalled: usize,
     repairs: u64,
@@ -144,16 +138,6 @@ impl HttpProxy {
         self.shared.lock().faults
     }
 
-    /// The stated lengths of the bodies of all completed requests.
-    pub fn uploaded_bytes(&self) -> u64 {
-        self.shared.lock().uploaded_bytes
-    }
-
-    /// Those of their responses.
-    pub fn downloaded_bytes(&self) -> u64 {
-        self.shared.lock().downloaded_bytes
-    }
-
     /// Returns the requests since the last call.
     pub fn take_requests(&self) -> Vec<Request> {
         std::mem::take(&mut self.shared.lock().requests)
@@ -226,9 +210,6 @@ impl Shared {
                 return server.copy(response.length() / 2, client.0.get_mut());
             }
             server.copy_body(&response, client.0.get_mut())?;
-            let mut state = self.lock();
-            state.uploaded_bytes += request.length();
-            state.downloaded_bytes += response.length();
         }
     }
 
@@ -269,7 +250,6 @@ impl Shared {
 fn own_response(request: &Head, fault: Fault) -> Option<String> {
     let (head, body) = match fault {
         Fault::Unavailable => ("503 Service Unavailable", SLOW_DOWN),
-        Fault::Discard => ("200 OK\r\nETag: 0", UPLOADED),
         Fault::NeedsChecksum => ("400 Bad Request", NEEDS_CHECKSUM),
         Fault::Stall | Fault::StallResponse | Fault::CutBody => return None,
     };

@@ -54,12 +54,7 @@ pub fn program(peers: &Path) -> Option<PathBuf> {
 
 impl SeaweedFs {
     /// Creates `directory`, starts the server in it on these free ports, and waits until it stores objects.
-    pub fn start(
-        program: &Path,
-        directory: &Path,
-        ports: [u16; 8],
-        variables: &[(&str, &str)],
-    ) -> io::Result<SeaweedFs> {
+    pub fn start(program: &Path, directory: &Path, ports: [u16; 8]) -> io::Result<SeaweedFs> {
         fs::create_dir(directory)?;
         // With the right Admin, an upload would create a missing bucket.
         let actions = r#""actions":["Read","Write","List"]"#;
@@ -79,7 +74,6 @@ impl SeaweedFs {
             .env("PORTS", ports.map(|it| it.to_string()).join(" "))
             .env("TMPDIR", &directory)
             .env("WEED_MASTER_VOLUME_GROWTH_COPY_1", "1")
-            .envs(variables.iter().copied())
             .current_dir(&directory)
             // Ctrl-C must not end the supervisor before the server.
             .process_group(0)

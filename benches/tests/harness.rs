@@ -1,4 +1,4 @@
-//! Tests the load generator with a broker in this process and with the bare loops: it must send and
+//! Tests the load generator with a broker in this process and with the bare broker: it must send and
 //! count the requested records, and detect an incorrect broker.
 
 mod fake_broker;
@@ -7,15 +7,32 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::thread;
 
-use benches::floor::segments::MinimalBenchServerRetention;
-use benches::floor::{broker, receive, sendfile};
+use benches::floor::broker;
+use benches::floor::segments::Retention;
+use clap::{Args, Command};
 use fake_broker::{FakeBroker, Fault};
 use generator::admin_client::{BenchAdminClient, BenchOffsetSpec};
-use generator::batch_template::{BenchBatchTemplateOptions, BenchRecordBatchTemplate};
 use generator::{BenchError, consume, produce};
-use protocol::batch::Compression;
 
 const PARTITIONS: usize = 3;
+
+/// The options of a command without arguments.
+fn defaults<T: Args>() -> T {
+    let matches = T::augment_args(Command::new("bench")).get_matches_from(["bench"]);
+    T::from_arg_matches(&matches).expect("no option is required")
+}
+
+fn run_produce(
+    options: produce::ProduceBenchOptions,
+) -> Result<produce::ProduceBenchReport, BenchError> {
+    produce::run(options, None)
+}
+
+fn run_consume(
+    options: consume::ConsumeBenchOptions,
+) -> Result<consume::ConsumeBenchReport, BenchError> {
+    consume::run(options, None)
+}
 
 fn produce_to(broker: &FakeBroker) -> produce::ProduceBenchOptions {
     produce::ProduceBenchOptions {
@@ -23,7 +40,7 @@ fn produce_to(broker: &FakeBroker) -> produce::ProduceBenchOptions {
         batch_bytes: 4096,
         record_size: 100,
         verify_offsets: true,
-        ..produce::ProduceBenchOptions::default()
+        ..defaults()
     }
 }
 
@@ -31,14 +48,14 @@ fn consume_from(broker: &FakeBroker) -> consume::ConsumeBenchOptions {
     consume::ConsumeBenchOptions {
         bootstrap_server: broker.address().to_string(),
         check_crc: true,
-        ..consume::ConsumeBenchOptions::default()
+        ..defaults()
     }
 }
 
 #[test]
 fn produced_records_are_consumed() {
     let broker = FakeBroker::start(PARTITIONS, Fault::None);
-    let report = produce::run(produce::ProduceBenchOptions {
+    let report = run_produce(produce::ProduceBenchOptions {
         connections: 4,
         threads: 2,
         records: Some(20_000),
@@ -53,7 +70,7 @@ fn produced_records_are_consumed() {
         (true, 2, 50_000_000),
         (true, 1, 5_000),
     ] {
-        let report = consume::run(consume::ConsumeBenchOptions {
+        let report = run_consume(consume::ConsumeBenchOptions {
             fetch_session,
             connections,
             max_bytes,
@@ -76,7 +93,7 @@ fn bootstrap_servers_may_have_a_protocol_and_blanks() {
         records: Some(10),
         ..produce_to(&broker)
     };
-    assert_eq!(produce::run(options).expect("produce").records, 10);
+    assert_eq!(run_produce(options).expect("produce").records, 10);
 }
 
 #[test]
@@ -88,7 +105,7 @@ fn the_checksum_depends_only_on_the_records() {
             records: Some(1_000),
             ..produce_to(&broker)
         };
-        produce::run(options).expect("produce").checksum
+        run_produce(options).expect("produce").checksum
     };
     assert_eq!(checksum(1), checksum(1));
     assert_ne!(checksum(1), checksum(2));
@@ -97,11 +114,11 @@ fn the_checksum_depends_only_on_the_records() {
 #[test]
 fn batches_and_checksums_are_those_of_earlier_releases() {
     let broker = FakeBroker::start(6, Fault::None);
-    let report = produce::run(produce::ProduceBenchOptions {
+    let report = run_produce(produce::ProduceBenchOptions {
         bootstrap_server: broker.address().to_string(),
         connections: 3,
         records: Some(20_001),
-        ..produce::ProduceBenchOptions::default()
+        ..defaults()
     })
     .expect("produce");
     assert_eq!(report.batches, 156);
@@ -111,7 +128,7 @@ fn batches_and_checksums_are_those_of_earlier_releases() {
 #[test]
 fn one_record_is_in_flight_on_each_connection() {
     let broker = FakeBroker::start(PARTITIONS, Fault::None);
-    let report = produce::run(produce::ProduceBenchOptions {
+    let report = run_produce(produce::ProduceBenchOptions {
         connections: 8,
         records: Some(800),
         one_record_in_flight: true,
@@ -128,7 +145,7 @@ fn one_record_is_in_flight_on_each_connection() {
 #[test]
 fn paced_records_are_timed_and_received() {
     let broker = FakeBroker::start(PARTITIONS, Fault::None);
-    let report = produce::run(produce::ProduceBenchOptions {
+    let report = run_produce(produce::ProduceBenchOptions {
         connections: 2,
         records: Some(400),
         rate: Some(10_000),
@@ -149,7 +166,7 @@ fn paced_records_are_timed_and_received() {
 fn incorrect_brokers_are_detected() {
     let outcome = |fault| {
         let broker = FakeBroker::start(PARTITIONS, fault);
-        produce::run(produce::ProduceBenchOptions {
+        run_produce(produce::ProduceBenchOptions {
             records: Some(1_000),
             ..produce_to(&broker)
         })
@@ -176,79 +193,19 @@ fn incorrect_brokers_are_detected() {
     ));
 }
 
-#[test]
-fn the_receive_loop_writes_all_frames() {
-    let dir = tempfile::tempdir().expect("directory");
-    let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
-    let address = listener.local_addr().expect("address");
-    let path = dir.path().to_owned();
-    thread::spawn(move || {
-        receive::serve(listener, &path, PARTITIONS, Default::default()).expect("bare loop")
-    });
-    let report = produce::run(produce::ProduceBenchOptions {
-        bootstrap_server: address.to_string(),
-        raw_target: true,
-        connections: 3,
-        records: Some(5_000),
-        record_size: 100,
-        ..produce::ProduceBenchOptions::default()
-    })
-    .expect("produce");
-    assert_eq!(report.records, 5_000);
-    let files = std::fs::read_dir(dir.path()).expect("directory");
-    let written: u64 = files
-        .map(|file| file.unwrap().metadata().unwrap().len())
-        .sum();
-    // The file does not contain the four bytes of a frame's length.
-    assert_eq!(written, report.wire_bytes - 4 * report.requests);
-}
-
-#[test]
-fn the_sendfile_loop_sends_the_prepared_files() {
-    let dir = tempfile::tempdir().expect("directory");
-    let template = BenchRecordBatchTemplate::new(BenchBatchTemplateOptions {
-        record_bytes: 100,
-        random_ratio: 1.0,
-        seed: 1,
-        batch_bytes_max: 4096,
-        batch_records_max: usize::MAX,
-        compression: Compression::None,
-        keys: 0,
-    });
-    sendfile::prepare(dir.path(), PARTITIONS, 50, &template).expect("files");
-    let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
-    let address = listener.local_addr().expect("address");
-    let path = dir.path().to_owned();
-    thread::spawn(move || sendfile::serve(listener, &path).expect("bare loop"));
-    for partition_max_bytes in [10_000, 1_000_000] {
-        let report = consume::run(consume::ConsumeBenchOptions {
-            bootstrap_server: address.to_string(),
-            check_crc: true,
-            partition_max_bytes,
-            ..consume::ConsumeBenchOptions::default()
-        })
-        .expect("consume");
-        let records = PARTITIONS as u64 * 50 * u64::from(template.records_max());
-        assert_eq!(
-            (report.records, report.batches),
-            (records, PARTITIONS as u64 * 50)
-        );
-    }
-}
-
 /// Starts a bare broker, and sends it `records` of 100 bytes.
 fn filled_bare_broker(dir: &Path, options: broker::Options, records: u64) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
     let (address, path) = (listener.local_addr().expect("address"), dir.to_owned());
     thread::spawn(move || broker::serve(listener, &path, options).expect("bare broker"));
-    let report = produce::run(produce::ProduceBenchOptions {
+    let report = run_produce(produce::ProduceBenchOptions {
         bootstrap_server: address.to_string(),
         connections: 3,
         records: Some(records),
         batch_bytes: 4096,
         record_size: 100,
         verify_offsets: true,
-        ..produce::ProduceBenchOptions::default()
+        ..defaults()
     });
     assert_eq!(report.expect("produce").records, records);
     address
@@ -256,7 +213,7 @@ fn filled_bare_broker(dir: &Path, options: broker::Options, records: u64) -> Soc
 
 #[test]
 fn the_bare_broker_serves_every_record_that_retention_has_kept() {
-    let segments = |retention_bytes| MinimalBenchServerRetention {
+    let segments = |retention_bytes| Retention {
         segment_bytes: 20_000,
         retention_bytes,
     };
@@ -294,11 +251,11 @@ fn the_bare_broker_serves_every_record_that_retention_has_kept() {
             retention.is_some_and(|it| it.retention_bytes < u64::MAX)
         );
         for partition_max_bytes in [1_000, 10_000, 1_000_000] {
-            let report = consume::run(consume::ConsumeBenchOptions {
+            let report = run_consume(consume::ConsumeBenchOptions {
                 bootstrap_server: address.to_string(),
                 check_crc: true,
                 partition_max_bytes,
-                ..consume::ConsumeBenchOptions::default()
+                ..defaults()
             });
             assert_eq!(
                 report.expect("consume").records,

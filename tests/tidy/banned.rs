@@ -208,9 +208,6 @@ fn banned_calls_are_not_used() {
 
 /// Files outside engine/ring/ that may contain `unsafe`.
 const UNSAFE: &[&str] = &[
-    // The comparison of `ring` with tokio-uring makes system calls directly.
-    "benches/runtime/src/cpu_time.rs",
-    "benches/runtime/src/serve_tokio_uring.rs",
     // The bare broker is compared with `ring`, so it submits its writes itself.
     "benches/src/floor/broker/write_ring.rs",
     // MIT's Kerberos library is written in C, and takes the name of its configuration from the environment.

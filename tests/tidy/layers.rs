@@ -175,19 +175,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "benches/generator",
         &["text", "protocol", "security", "client"],
     ),
-    // `bench-compare` uses the protocol; micro-benchmarks measure single layers.
-    (
-        "benches",
-        &[
-            "protocol",
-            "security",
-            "ring",
-            "engine",
-            "client",
-            "launch",
-            "generator",
-        ],
-    ),
+    ("benches", &["protocol", "launch", "generator"]),
     (
         "tools",
         &[
@@ -248,8 +236,6 @@ const NESTED: &[(&str, &str)] = &[
     ("protocol/fuzz", "protocol"),
     ("engine/fuzz", "engine"),
     ("protocol/security/fuzz", "protocol/security"),
-    ("benches/runtime", "benches"),
-    ("benches/engine", "benches"),
 ];
 
 /// The parts of the server's larger crates. Each may use the parts before it.

@@ -53,10 +53,10 @@ pub fn run(bench: BenchSubcommand) -> ExitCode {
         BenchSubcommand::Compare(options) => compare::run(&options).unwrap_or_else(failure),
         BenchSubcommand::Workloads(options) => run_tool(workloads::run, &options),
         BenchSubcommand::Produce(options) => print(with_bar("Producing", |it| {
-            generator::produce::run_observed(*options, it)
+            generator::produce::run(*options, it)
         })),
         BenchSubcommand::Consume(options) => print(with_bar("Consuming", |it| {
-            generator::consume::run_observed(*options, it)
+            generator::consume::run(*options, it)
         })),
         BenchSubcommand::Report(options) => exit_code(report::run(*options)),
     }

@@ -8,18 +8,14 @@ mod topics;
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{
-    CoordinatorType, ToolBrokerConnection, ToolClientError, ToolClientRequest, ToolResponseTimeouts,
-};
+use client::{ToolBrokerConnection, ToolClientError, ToolClientRequest, ToolResponseTimeouts};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
-use protocol::messages::find_coordinator::FindCoordinatorRequest;
 use protocol::messages::init_producer_id::InitProducerIdRequest;
 use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
@@ -69,10 +65,6 @@ pub enum BenchOffsetSpec {
     Earliest,
     /// The offset of the next record.
     Latest,
-    /// The first offset on the leader's disk.
-    EarliestLocal,
-    /// The last offset in tiered storage, or -1.
-    LatestTiered,
 }
 
 impl BenchTopicWithLeaders {
@@ -125,11 +117,6 @@ impl BenchAdminClient {
         let failed = |error| failure(format!("connecting to {broker}"), &broker, error);
         let connection = opened.map_err(failed)?;
         Ok(Self { connection, broker })
-    }
-
-    /// Checks that a broker responds to ApiVersions.
-    pub fn ping(address: SocketAddr) -> Result<()> {
-        Self::connect_to(address).map(drop)
     }
 
     /// The highest of these versions of an API that the broker supports.
@@ -202,17 +189,21 @@ impl BenchAdminClient {
         })
     }
 
-    fn topic_now(&mut self, name: &str) -> Result<BenchTopicWithLeaders> {
-        let api = self.negotiate(ApiKey::Metadata, 1..=12)?;
-        let request = MetadataRequest {
-            topics: Some(vec![MetadataRequestTopic {
-                name: Some(name.into()),
-                ..MetadataRequestTopic::default()
-            }]),
-            allow_auto_topic_creation: api.version < 4,
-            ..MetadataRequest::default()
+    fn metadata(&mut self, topics: &[impl AsRef<str>]) -> Result<MetadataResponse<'static>> {
+        let topic = |name: &str| MetadataRequestTopic {
+            name: Some(name.to_owned().into()),
+            ..MetadataRequestTopic::default()
         };
-        let response = self.call(&request)?;
+        let version = self.negotiate(ApiKey::Metadata, 1..=12)?.version;
+        self.call(&MetadataRequest {
+            topics: Some(topics.iter().map(|it| topic(it.as_ref())).collect()),
+            allow_auto_topic_creation: version < 4,
+            ..MetadataRequest::default()
+        })
+    }
+
+    fn topic_now(&mut self, name: &str) -> Result<BenchTopicWithLeaders> {
+        let response = self.metadata(&[name])?;
         let doing = || format!("looking up the topic {name}");
         let Some(topic) = response.topics.first() else {
             return Err(BenchError::Broken(format!(
@@ -273,8 +264,6 @@ impl BenchAdminClient {
         let timestamp = match end {
             BenchOffsetSpec::Earliest => -2,
             BenchOffsetSpec::Latest => -1,
-            BenchOffsetSpec::EarliestLocal => -4,
-            BenchOffsetSpec::LatestTiered => -5,
         };
         let partition = |&partition: &usize| ListOffsetsPartition {
             partition_index: partition as i32,
@@ -313,19 +302,6 @@ impl BenchAdminClient {
             let doing = || "asking for a producer id".to_owned();
             BenchError::rejected(doing, response.error_code)?;
             Ok((response.producer_id, response.producer_epoch))
-        })
-    }
-
-    /// Waits until `key` has a coordinator. The first request creates the coordinators' topic.
-    pub fn wait_for_coordinator(&mut self, of: CoordinatorType, key: &str) -> Result<()> {
-        let request = FindCoordinatorRequest {
-            key: key.into(),
-            key_type: of as i8,
-            ..Default::default()
-        };
-        retry(Nanos::now(), || {
-            let code = self.call(&request)?.error_code;
-            BenchError::rejected(|| format!("finding the coordinator of {key}"), code)
         })
     }
 }

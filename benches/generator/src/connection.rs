@@ -3,7 +3,6 @@
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
-use std::net::TcpStream;
 use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
@@ -58,7 +57,7 @@ pub enum SocketReadStatus {
     Closed,
 }
 
-/// A connection to a broker, or of a bare loop to its client.
+/// A connection to a broker.
 pub struct BenchConnection {
     stream: PlaintextOrTlsClientStream,
     /// When the SASL session must be renewed; never without one.
@@ -72,16 +71,7 @@ pub struct BenchConnection {
 impl BenchConnection {
     /// Connects and logs in, and blocks meanwhile.
     pub fn open(broker: &BrokerConnector) -> io::Result<Self> {
-        Self::new(broker.connect()?)
-    }
-
-    /// Uses a connected socket, without TLS.
-    pub fn over(socket: TcpStream) -> io::Result<Self> {
-        socket.set_nodelay(true)?;
-        Self::new(PlaintextOrTlsClientStream::plain(socket))
-    }
-
-    fn new(stream: PlaintextOrTlsClientStream) -> io::Result<Self> {
+        let stream = broker.connect()?;
         stream.socket().set_nonblocking(true)?;
         Ok(Self {
             reauthenticate_at: reauthenticate_at(&stream),
@@ -173,12 +163,6 @@ impl BenchConnection {
         }
     }
 
-    /// Reads once, and returns whether the peer is still connected.
-    pub fn receive_unless_closed(&mut self) -> bool {
-        self.receive()
-            .is_ok_and(|read| read != SocketReadStatus::Closed)
-    }
-
     /// The next complete frame without its length, if there is one.
     pub fn next_frame(&mut self) -> io::Result<Option<&[u8]>> {
         let Some(length) = self.frame_length()? else {
@@ -254,7 +238,7 @@ fn reauthenticate_at(stream: &PlaintextOrTlsClientStream) -> Nanos {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::net::TcpListener;
+    use std::net::{TcpListener, TcpStream};
 
     fn pair() -> (BenchConnection, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("bind");

@@ -12,13 +12,8 @@ use crate::driver::strict::{ProgressObserver, StrictRun};
 use crate::measurement_window::BenchMeasurementWindow;
 use crate::{BenchError, Result, client_properties};
 
-/// Runs `bench consume`.
-pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeBenchReport> {
-    run_observed(options, None)
-}
-
-/// Like [`run`], and reports the progress.
-pub fn run_observed(
+/// Runs `bench consume`, and reports its progress.
+pub fn run(
     options: ConsumeBenchOptions,
     observer: ProgressObserver<'_>,
 ) -> Result<ConsumeBenchReport> {

@@ -62,7 +62,10 @@ impl BrokerConnector {
 
     /// Connects, and completes the TLS handshake and the login. The socket is blocking.
     pub fn connect(&self) -> io::Result<PlaintextOrTlsClientStream> {
-        let socket = self.socket()?;
+        let socket = TcpStream::connect_timeout(&self.address, self.timeout)?;
+        socket.set_nodelay(true)?;
+        socket.set_read_timeout(Some(self.timeout))?;
+        socket.set_write_timeout(Some(self.timeout))?;
         self.connector
             .establish(socket, &self.host, CLIENT_ID, &|_| false)
     }
@@ -82,21 +85,6 @@ impl BrokerConnector {
         };
         let address = self.address.to_string();
         ToolBrokerConnection::open_with_certificate_host(&address, &self.host, &settings, grace)
-    }
-
-    /// Prepares handshake and login on a connected socket, and leaves them to the caller. The socket is not blocking.
-    pub fn begin_setup(&self, socket: TcpStream) -> io::Result<PlaintextOrTlsClientStream> {
-        socket.set_nonblocking(true)?;
-        self.connector.begin(socket, &self.host, CLIENT_ID)
-    }
-
-    /// Connects, and sends nothing.
-    pub fn socket(&self) -> io::Result<TcpStream> {
-        let socket = TcpStream::connect_timeout(&self.address, self.timeout)?;
-        socket.set_nodelay(true)?;
-        socket.set_read_timeout(Some(self.timeout))?;
-        socket.set_write_timeout(Some(self.timeout))?;
-        Ok(socket)
     }
 }
 

@@ -5,13 +5,13 @@
 #![forbid(unsafe_code)]
 
 pub mod admin_client;
-pub mod batch_template;
+mod batch_template;
 pub mod client_properties;
 pub mod clock;
-pub mod connection;
+mod connection;
 pub mod consume;
 pub mod driver;
-pub mod endpoint;
+mod endpoint;
 mod error;
 pub mod frames;
 pub mod latency;
@@ -19,7 +19,7 @@ mod measurement_window;
 pub mod median;
 pub mod output;
 mod payload;
-pub mod poller;
+mod poller;
 pub mod process_cost;
 pub mod produce;
 pub mod rate_search;

@@ -2,11 +2,9 @@
 
 mod options;
 mod report;
-mod slices;
 
 pub use options::ProduceBenchOptions;
 pub use report::ProduceBenchReport;
-pub use slices::PausableProduceBenchRun;
 
 use crate::admin_client::{BenchAdminClient, BenchTopicSpec};
 use crate::clock::Nanos;
@@ -14,13 +12,8 @@ use crate::driver::strict::{BenchThreadSample, ProgressObserver, StrictRun};
 use crate::measurement_window::BenchMeasurementWindow;
 use crate::{Result, client_properties};
 
-/// Runs `bench produce`.
-pub fn run(options: ProduceBenchOptions) -> Result<ProduceBenchReport> {
-    run_observed(options, None)
-}
-
-/// Like [`run`], and reports the progress.
-pub fn run_observed(
+/// Runs `bench produce`, and reports its progress.
+pub fn run(
     options: ProduceBenchOptions,
     observer: ProgressObserver<'_>,
 ) -> Result<ProduceBenchReport> {
@@ -57,7 +50,10 @@ pub fn run_observed(
         totals.records,
         totals.records * options.record_size as u64,
     );
-    check_offsets(&options, &run)?;
+    run.check_acknowledged()?;
+    if options.verify_offsets {
+        run.check_logs()?;
+    }
     Ok(ProduceBenchReport::new(
         &options,
         run.partitions(),
@@ -76,19 +72,10 @@ fn start(options: &ProduceBenchOptions) -> Result<StrictRun> {
             name: options.topic.clone(),
             partitions: options.partitions,
             replication_factor: options.replication_factor,
-            replicas: Vec::new(),
             settings: options.settings()?,
         })?;
     } else {
         cluster.existing_topic(&options.topic, "; add --create-topic")?;
     }
     StrictRun::start(&options.plan()?, &options.bootstrap_server, &connector)
-}
-
-fn check_offsets(options: &ProduceBenchOptions, run: &StrictRun) -> Result<()> {
-    run.check_acknowledged()?;
-    match options.verify_offsets {
-        true => run.check_logs(),
-        false => Ok(()),
-    }
 }

@@ -9,23 +9,17 @@ use std::path::Path;
 use generator::{IoErrorContextExt, Result};
 use rustix::fs::{Advice, fadvise};
 
-use crate::broker::{BenchBroker, BenchBrokerBinaryAndSettings};
-use crate::options::BrokerComparisonBenchOptions;
+use crate::broker::{Broker, Setup};
+use crate::side::{Program, Side};
 
-/// Evicts the binaries of the selected sides, and starts each once with its data in `dir`. Pages that a running
-/// process has mapped are not evicted.
-pub fn reload(options: &BrokerComparisonBenchOptions, dir: &Path) -> Result<()> {
-    let mut makes = Vec::new();
-    for side in options.sides().filter(|it| !it.is_kafka()) {
-        makes.extend(options.make(side)?);
-    }
-    for make in &makes {
-        if let BenchBrokerBinaryAndSettings::Chiplog { binary, .. } = make {
+/// Evicts the binaries of the sides, and starts each once with its data below `dir`. Pages that a running process has
+/// mapped are not evicted.
+pub fn reload(sides: &[&Side], dir: &Path) -> Result<()> {
+    for side in sides {
+        if let Program::Chiplog(binary) = &side.program {
             evict(binary).context(format!("evicting {}", binary.display()))?;
+            Broker::start(side, &Setup::default(), &dir.join("first-start"))?.remove()?;
         }
-    }
-    for make in &makes {
-        BenchBroker::start(make, &dir.join("first-start"), options.server_placement())?.remove()?;
     }
     Ok(())
 }

@@ -12,8 +12,10 @@ use generator::admin_client::BenchAdminClient;
 use generator::clock::Nanos;
 use generator::{BenchError, IoErrorContextExt, Result};
 
-use crate::child_process::{BenchChildProcess, CpuAffinity};
-use crate::kafka_process::{CONTROLLER_ID, KafkaReleaseJars, format_storage_with};
+use crate::child_process::BenchChildProcess;
+use crate::cluster::NODES;
+use crate::kafka_process::format_storage_with;
+use crate::side::{Program, Side};
 
 /// The timeout for the start of a broker.
 const START_WITHIN: Nanos = Nanos(300_000_000_000);
@@ -24,147 +26,77 @@ const REMOVED_WITHIN: Nanos = Nanos(120_000_000_000);
 const LOOK_AGAIN_AFTER: Nanos = Nanos(50_000_000);
 /// The file with the output of a broker since its last start.
 const OUTPUT: &str = "output.log";
-const SETTINGS: &str = "server.properties";
 /// The settings of a KRaft broker's listeners.
 const KRAFT_LISTENERS: &str = "inter.broker.listener.name=PLAINTEXT\n\
-     listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
-     SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL\n";
-
-/// A type of broker with its settings.
-#[derive(Clone, Debug)]
-pub enum BenchBrokerBinaryAndSettings {
-    /// chiplog: the path of its binary, and additional settings.
-    Chiplog {
-        binary: PathBuf,
-        settings: Vec<String>,
-    },
-    /// Apache Kafka: its jars, and settings that replace its defaults.
-    Kafka {
-        jars: KafkaReleaseJars,
-        settings: Vec<String>,
-    },
-}
-
-/// A broker's place in a cluster.
-pub struct BenchClusterMemberConfig {
-    pub id: i32,
-    pub metadata: BenchMetadataAddress,
-}
-
-/// Where a broker finds the metadata of its cluster.
-#[derive(Clone, Copy)]
-pub enum BenchMetadataAddress {
-    ZooKeeper(SocketAddr),
-    KRaftController(SocketAddr),
-    /// Where the controllers of the brokers 1, 2 and 3 are reached, and the controller listener of this one.
-    Voters([SocketAddr; 3], SocketAddr),
-}
+     listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL\n";
+/// What Kafka's own `server.properties` sets.
+const KAFKA_SETTINGS: &str = "num.network.threads=3\n\
+     num.io.threads=8\n\
+     socket.send.buffer.bytes=102400\n\
+     socket.receive.buffer.bytes=102400\n\
+     transaction.state.log.replication.factor=1\n\
+     transaction.state.log.min.isr=1\n";
 
 /// What a broker has beyond a standalone one with a plain listener.
 #[derive(Default)]
-pub struct BenchBrokerExtraConfig {
-    /// The cluster that it joins.
-    pub cluster: Option<BenchClusterMemberConfig>,
-    /// More listeners, which are named as their protocols.
-    pub listeners: Vec<(&'static str, SocketAddr)>,
+pub struct Setup {
+    /// In a cluster its id, and the controller listeners of the nodes 1, 2 and 3.
+    pub voter: Option<(usize, [SocketAddr; NODES])>,
+    pub tls_listener: Option<SocketAddr>,
     /// More lines of its configuration.
     pub settings: String,
 }
 
 /// A chiplog or Kafka broker process that the comparison started.
-pub struct BenchBroker {
+pub struct Broker {
     pub process: BenchChildProcess,
-    name: &'static str,
+    side: Side,
     command: Command,
-    placement: CpuAffinity,
     pub address: SocketAddr,
+    spawned_at: Nanos,
     /// The time from the start of the process to its first response to ApiVersions.
     pub started_within: Nanos,
     dir: PathBuf,
 }
 
-/// A broker whose settings are written and whose directory is formatted.
-pub struct PreparedBenchBroker {
-    name: &'static str,
-    command: Command,
-    address: SocketAddr,
-    dir: PathBuf,
-}
-
-impl PreparedBenchBroker {
-    /// Gives a JVM options that replace those of Kafka's scripts, unless the user has set any.
-    pub fn with_java_options(mut self, options: &str) -> Self {
-        const VARIABLE: &str = "_JAVA_OPTIONS";
-        self.command.env(
-            VARIABLE,
-            std::env::var_os(VARIABLE).unwrap_or(options.into()),
-        );
-        self
-    }
-
-    /// Starts the process, and does not wait for it.
-    pub fn spawn(mut self, placement: CpuAffinity) -> Result<BenchBroker> {
-        let output = self.dir.join(OUTPUT);
-        Ok(BenchBroker {
-            process: BenchChildProcess::start(self.name, &mut self.command, &output, placement)?,
-            name: self.name,
-            command: self.command,
-            placement,
-            address: self.address,
-            started_within: Nanos(0),
-            dir: self.dir,
-        })
-    }
-}
-
-impl BenchBroker {
-    /// Starts a broker with all data in `dir`, which must not exist, and waits for its first
-    /// response.
-    pub fn start(
-        make: &BenchBrokerBinaryAndSettings,
-        dir: &Path,
-        placement: CpuAffinity,
-    ) -> Result<Self> {
-        Self::start_with(make, &BenchBrokerExtraConfig::default(), dir, placement)
-    }
-
-    /// Like [`BenchBroker::start`], with `additions`.
-    pub fn start_with(
-        make: &BenchBrokerBinaryAndSettings,
-        additions: &BenchBrokerExtraConfig,
-        dir: &Path,
-        placement: CpuAffinity,
-    ) -> Result<Self> {
-        let prepared = make.prepare(additions, dir)?;
-        let begun = Nanos::now();
-        let mut broker = prepared.spawn(placement)?;
+impl Broker {
+    /// Starts a broker with all data in `dir`, and waits for its first response.
+    pub fn start(side: &Side, setup: &Setup, dir: &Path) -> Result<Self> {
+        let mut broker = Self::spawn(side, setup, dir)?;
         broker.wait_for_response()?;
-        broker.started_within = begun.elapsed();
+        broker.started_within = broker.spawned_at.elapsed();
         Ok(broker)
     }
 
-    /// Starts a broker that has ended with its address and data, and does not wait for it.
-    pub fn spawn_again(&mut self) -> Result<()> {
-        let output = self.dir.join(OUTPUT);
-        self.process =
-            BenchChildProcess::start(self.name, &mut self.command, &output, self.placement)?;
-        Ok(())
+    /// Like [`Broker::start`], without waiting.
+    pub fn spawn(side: &Side, setup: &Setup, dir: &Path) -> Result<Self> {
+        fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
+        let address = free_address()?;
+        let mut command = prepare(side, setup, dir, address)?;
+        let (output, spawned_at) = (dir.join(OUTPUT), Nanos::now());
+        Ok(Self {
+            process: BenchChildProcess::start(side.name, &mut command, &output, side.affinity)?,
+            side: side.clone(),
+            command,
+            address,
+            spawned_at,
+            started_within: Nanos(0),
+            dir: dir.to_owned(),
+        })
     }
 
-    /// Stops the broker, and starts it with more lines of `settings`, which replace those of the same keys.
-    pub fn restart(&mut self, settings: &str) -> Result<()> {
-        self.process.stop();
-        let old =
-            fs::read_to_string(self.dir.join(SETTINGS)).context("reading a broker's settings")?;
-        write_settings(&self.dir, old + settings)?;
-        self.spawn_again()?;
+    /// Starts a broker that has ended with its address and data, and waits for its first response.
+    pub fn start_again(&mut self) -> Result<()> {
+        let (side, output) = (&self.side, self.dir.join(OUTPUT));
+        self.process =
+            BenchChildProcess::start(side.name, &mut self.command, &output, side.affinity)?;
         self.wait_for_response()
     }
 
     /// Waits for the first response after a start.
     pub fn wait_for_response(&mut self) -> Result<()> {
         let begun = Nanos::now();
-        while BenchAdminClient::ping(self.address).is_err() {
+        while self.connect().is_err() {
             self.process.require_alive()?;
             if begun.elapsed() > START_WITHIN {
                 let seconds = START_WITHIN.seconds();
@@ -181,12 +113,9 @@ impl BenchBroker {
         self.process.pid()
     }
 
-    /// The leader of the metadata quorum that this voter has stored, if it knows one.
-    pub fn stored_quorum_leader(&self) -> Option<i32> {
-        let file = data_of(&self.dir).join("__cluster_metadata-0/quorum-state");
-        let state: serde_json::Value = serde_json::from_slice(&fs::read(file).ok()?).ok()?;
-        let leader = i32::try_from(state["leaderId"].as_i64()?).ok()?;
-        (leader >= 0).then_some(leader)
+    /// Connects to its plain listener.
+    pub fn connect(&self) -> Result<BenchAdminClient> {
+        BenchAdminClient::connect_to(self.address)
     }
 
     /// Waits until the files of a deleted topic are removed, because their removal would affect the
@@ -212,42 +141,10 @@ impl BenchBroker {
         evicted.context(format!("evicting {topic} from the page cache"))
     }
 
-    /// Stops the broker and deletes its data.
+    /// Ends the broker and deletes its data.
     pub fn remove(self) -> Result<()> {
         drop(self.process);
         fs::remove_dir_all(&self.dir).context(format!("removing {}", self.dir.display()))
-    }
-}
-
-impl BenchBrokerBinaryAndSettings {
-    /// Prepares a broker with all data in `dir`, which must not exist.
-    pub fn prepare(
-        &self,
-        additions: &BenchBrokerExtraConfig,
-        dir: &Path,
-    ) -> Result<PreparedBenchBroker> {
-        fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
-        let address = free_address()?;
-        let command = match self {
-            Self::Chiplog { binary, settings } => {
-                chiplog(binary, settings, additions, dir, address)?
-            }
-            Self::Kafka { jars, settings } => kafka(jars, settings, additions, dir, address)?,
-        };
-        Ok(PreparedBenchBroker {
-            name: self.name(),
-            command,
-            address,
-            dir: dir.to_owned(),
-        })
-    }
-
-    /// The name in tables.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Self::Chiplog { .. } => "chiplog",
-            Self::Kafka { .. } => "Kafka",
-        }
     }
 }
 
@@ -289,111 +186,60 @@ fn has_entry(dir: &Path, prefix: &str) -> Result<bool> {
     Ok(false)
 }
 
-/// The settings of both brokers.
-fn common_settings(dir: &Path, listeners: &str, additions: &BenchBrokerExtraConfig) -> String {
-    format!(
+/// Writes the configuration of a broker, formats its directory if it needs that, and returns its command.
+fn prepare(side: &Side, setup: &Setup, dir: &Path, address: SocketAddr) -> Result<Command> {
+    let config = dir.join("server.properties");
+    let write = |settings: String| {
+        fs::write(&config, settings).context(format!("writing {}", config.display()))
+    };
+    let settings = settings(side, setup, dir, address)?;
+    match &side.program {
+        Program::Chiplog(binary) => {
+            write(settings)?;
+            if setup.voter.is_some() {
+                format_storage_with(Command::new(binary).arg("storage"), &config)?;
+            }
+            let mut command = Command::new(binary);
+            command.arg("serve").arg("--config").arg(&config);
+            for setting in &side.overrides {
+                command.arg("--override").arg(setting);
+            }
+            Ok(command)
+        }
+        Program::Kafka(jars) => {
+            // The last value of a duplicate key is used.
+            write(settings + KAFKA_SETTINGS + &side.overrides.join("\n"))?;
+            jars.format_storage(dir, &config)?;
+            jars.server(dir, &config)
+        }
+        Program::Floor => unreachable!("the bare broker has no configuration"),
+    }
+}
+
+/// The settings that both programs have. The plain listener is at `address`.
+fn settings(side: &Side, setup: &Setup, dir: &Path, address: SocketAddr) -> Result<String> {
+    let tls = setup.tls_listener.map(|it| format!(",SSL://{it}"));
+    let listeners = format!("PLAINTEXT://{address}{}", tls.unwrap_or_default());
+    let combined = |id: usize, voters: &[SocketAddr]| {
+        let listeners = format!("{listeners},CONTROLLER://{}", voters[id - 1]);
+        launch::kraft_node(id, &listeners, &launch::voters((1..).zip(voters))) + KRAFT_LISTENERS
+    };
+    let role = match &setup.voter {
+        Some((id, voters)) => combined(*id, voters),
+        None if side.is_kafka() => combined(1, &[free_address()?]),
+        None => format!("listeners={listeners}\n"),
+    };
+    Ok(format!(
         "log.dirs={}\n\
          num.partitions=1\n\
          log.retention.hours=-1\n\
          log.segment.bytes=1073741824\n\
          log.segment.delete.delay.ms=1000\n\
          offsets.topic.replication.factor=1\n\
-         advertised.listeners={listeners}\n",
-        data_of(dir).display()
-    ) + &additions.settings
-}
-
-/// The listeners for clients, of which the plain one is at `address`.
-fn listeners(address: SocketAddr, additions: &BenchBrokerExtraConfig) -> String {
-    let all = [&[("PLAINTEXT", address)], additions.listeners.as_slice()].concat();
-    let all = all.iter().map(|(name, at)| format!("{name}://{at}"));
-    all.collect::<Vec<_>>().join(",")
-}
-
-/// The settings with which a broker with these listeners for clients joins its cluster.
-fn member_settings(member: &BenchClusterMemberConfig, listeners: &str) -> String {
-    let id = member.id;
-    match member.metadata {
-        BenchMetadataAddress::ZooKeeper(server) => launch::zookeeper_broker(id, listeners, server),
-        BenchMetadataAddress::KRaftController(server) => {
-            launch::kraft_node(id, listeners, &launch::voters([(CONTROLLER_ID, server)]))
-                + KRAFT_LISTENERS
-        }
-        BenchMetadataAddress::Voters(all, own) => {
-            let [bound, advertised] =
-                [own, all[id as usize - 1]].map(|it| format!("{listeners},CONTROLLER://{it}"));
-            let node = launch::kraft_node(id, &bound, &launch::voters((1..).zip(all)));
-            format!("{node}advertised.listeners={advertised}\n{KRAFT_LISTENERS}")
-        }
-    }
-}
-
-fn is_in_kraft_mode(member: &BenchClusterMemberConfig) -> bool {
-    !matches!(member.metadata, BenchMetadataAddress::ZooKeeper(_))
-}
-
-fn chiplog(
-    binary: &Path,
-    settings: &[String],
-    additions: &BenchBrokerExtraConfig,
-    dir: &Path,
-    address: SocketAddr,
-) -> Result<Command> {
-    let listeners = listeners(address, additions);
-    let own = match &additions.cluster {
-        Some(member) => member_settings(member, &listeners),
-        None => format!("listeners={listeners}\n"),
-    };
-    let config = write_settings(dir, common_settings(dir, &listeners, additions) + &own)?;
-    if additions.cluster.as_ref().is_some_and(is_in_kraft_mode) {
-        format_storage_with(Command::new(binary).arg("storage"), &config)?;
-    }
-    let mut command = Command::new(binary);
-    launch::tiering::clear_variables(&mut command);
-    command.arg("serve").arg("--config").arg(config);
-    for setting in settings {
-        command.arg("--override").arg(setting);
-    }
-    Ok(command)
-}
-
-fn kafka(
-    jars: &KafkaReleaseJars,
-    overrides: &[String],
-    additions: &BenchBrokerExtraConfig,
-    dir: &Path,
-    address: SocketAddr,
-) -> Result<Command> {
-    let listeners = listeners(address, additions);
-    let settings = match &additions.cluster {
-        Some(member) => member_settings(member, &listeners),
-        None => {
-            let controller = free_address()?;
-            let listeners = format!("{listeners},CONTROLLER://{controller}");
-            launch::kraft_node(1, &listeners, &launch::voters([(1, controller)])) + KRAFT_LISTENERS
-        }
-    };
-    let settings = settings
-        + "num.network.threads=3\n\
-           num.io.threads=8\n\
-           socket.send.buffer.bytes=102400\n\
-           socket.receive.buffer.bytes=102400\n\
-           transaction.state.log.replication.factor=1\n\
-           transaction.state.log.min.isr=1\n";
-    // The last value of a duplicate key is used.
-    let settings = settings + &overrides.join("\n") + "\n";
-    let config = write_settings(dir, common_settings(dir, &listeners, additions) + &settings)?;
-    if additions.cluster.as_ref().is_none_or(is_in_kraft_mode) {
-        jars.format_storage(dir, &config)?;
-    }
-    jars.server(dir, &config)
-}
-
-/// Writes the configuration of a server to `dir`, and returns its path.
-pub fn write_settings(dir: &Path, settings: String) -> Result<PathBuf> {
-    let path = dir.join(SETTINGS);
-    fs::write(&path, settings).context(format!("writing {}", path.display()))?;
-    Ok(path)
+         {role}{}",
+        data_of(dir).display(),
+        setup.settings
+    ))
 }
 
 #[cfg(test)]

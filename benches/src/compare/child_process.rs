@@ -1,19 +1,17 @@
-//! A child process that is stopped when the comparison ends.
+//! A child process that is killed when the comparison no longer needs it.
 //!
-//! It gets SIGTERM, and SIGKILL after a timeout.
+//! Its data is deleted anyway, and the controlled shutdown of a quorum's last voter would wait for the others.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
 
 use generator::clock::Nanos;
 use generator::{BenchError, IoErrorContextExt, Result};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
-/// The time between SIGTERM and SIGKILL.
-const END_WITHIN: Nanos = Nanos(20_000_000_000);
-/// The delay between checks whether it has ended.
+/// The delay between checks whether it is ready.
 const LOOK_AGAIN_AFTER: Nanos = Nanos(10_000_000);
 /// The timeout for a server to begin its work.
 const READY_WITHIN: Nanos = Nanos(300_000_000_000);
@@ -60,24 +58,23 @@ impl BenchChildProcess {
         })
     }
 
-    /// Starts `command` with pipes for its standard input and output, and writes its errors to `output`.
+    /// Starts `command` with a pipe for its standard output, and writes its errors to `output`.
     pub fn start_piped(
         name: &str,
         command: &mut Command,
         output: &Path,
-    ) -> Result<(Self, ChildStdin, ChildStdout)> {
+    ) -> Result<(Self, ChildStdout)> {
         let doing = || format!("starting {name}");
-        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.stdin(Stdio::null()).stdout(Stdio::piped());
         command.stderr(File::create(output).context(doing())?);
         let mut child = command.spawn().context(doing())?;
-        let pipes = child.stdin.take().zip(child.stdout.take());
-        let (stdin, stdout) = pipes.expect("both are pipes");
+        let stdout = child.stdout.take().expect("it is a pipe");
         let process = Self {
             child,
             name: name.to_owned(),
             output: output.to_owned(),
         };
-        Ok((process, stdin, stdout))
+        Ok((process, stdout))
     }
 
     /// Waits until `is_ready` returns true. Fails if the process ends before.
@@ -131,25 +128,13 @@ impl BenchChildProcess {
             let _ = kill_process(Pid::from_child(&self.child), signal);
         }
     }
-
-    /// Ends the process, and waits for it.
-    pub fn stop(&mut self) {
-        self.signal(Signal::TERM);
-        let deadline = Nanos::now().plus(END_WITHIN);
-        while let Ok(None) = self.child.try_wait() {
-            if Nanos::now() > deadline {
-                let _ = self.child.kill();
-                let _ = self.child.wait();
-                return;
-            }
-            LOOK_AGAIN_AFTER.pause();
-        }
-    }
 }
 
 impl Drop for BenchChildProcess {
     fn drop(&mut self) {
-        self.stop();
+        // Both fail only for a process that was already waited for.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
 

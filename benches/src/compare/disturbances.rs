@@ -16,9 +16,9 @@ use protocol::messages::describe_quorum::{
 use protocol::messages::metadata::MetadataRequest;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::broker::BenchBroker;
+use crate::broker::Broker;
 use crate::cluster::reach;
-use crate::workloads::NamedMetrics;
+use crate::results::Figures;
 
 const BUSY_LOOPS: usize = 4;
 const PAUSE: Nanos = Nanos(1_000_000_000);
@@ -29,10 +29,7 @@ const LOSS_ONE_IN: u32 = 100;
 const POLL_INTERVAL: Nanos = Nanos(50_000_000);
 
 /// Calls `measure` during the disturbances. Also returns their numbers, and those of the elections meanwhile.
-pub fn beside<T>(
-    nodes: &[BenchBroker],
-    measure: impl FnOnce() -> Result<T>,
-) -> Result<(T, NamedMetrics)> {
+pub fn beside<T>(nodes: &[Broker], measure: impl FnOnce() -> Result<T>) -> Result<(T, Figures)> {
     let before = Epochs::at(nodes[0].address)?;
     let brokers = nodes.iter().map(|node| node.address.port());
     let loss = PacketLoss::start(brokers.chain(before.controller_ports.iter().copied()))?;
@@ -62,7 +59,7 @@ pub fn beside<T>(
 }
 
 /// Returns the number of pauses.
-fn pause_in_turn(nodes: &[BenchBroker], is_over: &AtomicBool) -> Result<u32> {
+fn pause_in_turn(nodes: &[Broker], is_over: &AtomicBool) -> Result<u32> {
     let mut pauses = 0;
     for node in nodes.iter().cycle() {
         let pid = Pid::from_raw(node.pid() as i32).expect("a child has an id");

@@ -1,12 +1,13 @@
-//! Runs the bare loops as separate processes of this program.
+//! Runs the bare broker as a separate process of this program, so that its cost is measured like a broker's.
 
 use std::fs;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use benches::floor::broker as bare_broker;
-use benches::floor::receive::MinimalBenchServerReceiveOptions;
+use benches::floor::broker::{self as bare_broker, JournalKind};
+use benches::floor::segments::Retention;
+use clap::{Args, value_parser};
 use generator::admin_client::BenchAdminClient;
 use generator::{IoErrorContextExt, Result};
 
@@ -16,69 +17,91 @@ use crate::child_process::{BenchChildProcess, CpuAffinity};
 /// The bare broker's default memory for batches.
 pub const MEMORY_MIB: u16 = 64;
 
-/// The bare loop to run.
-#[derive(Clone, Copy, Debug)]
-pub enum MinimalBenchServerKind {
-    /// The bare broker, in a directory that is created and deleted.
-    Broker(bare_broker::Options),
-    /// Receive, CRC-32C, write; to a directory that is created and deleted.
-    Receive(MinimalBenchServerReceiveOptions),
-    /// sendfile from a directory that `prepare` has filled.
-    Sendfile,
+/// The arguments of `bench-compare floor-broker`.
+#[derive(Args)]
+pub struct Arguments {
+    /// Address to listen on.
+    #[arg(long)]
+    listen: SocketAddr,
+    /// Directory to write to.
+    #[arg(long)]
+    dir: PathBuf,
+    #[command(flatten)]
+    options: Options,
 }
 
-pub struct MinimalBenchServerProcess {
+/// What the bare broker stores.
+#[derive(Args)]
+pub struct Options {
+    /// Number of partitions, which all topics share.
+    #[arg(long, default_value_t = 6)]
+    pub partitions: usize,
+    /// Memory for the newest batches; older ones are sent from the files.
+    #[arg(long, default_value_t = MEMORY_MIB, value_parser = value_parser!(u16).range(1..4096))]
+    pub memory_mib: u16,
+    /// Respond after one write to a journal, and write the partitions' files later.
+    #[arg(long)]
+    pub journal: Option<JournalKind>,
+    /// Begin a new file after this many bytes.
+    #[arg(long, requires = "retention_bytes")]
+    pub segment_bytes: Option<u64>,
+    /// Delete a partition's oldest files beyond this many bytes.
+    #[arg(long, requires = "segment_bytes")]
+    pub retention_bytes: Option<u64>,
+}
+
+/// A running bare broker.
+pub struct FloorProcess {
     process: BenchChildProcess,
     pub address: SocketAddr,
-    removes: Option<PathBuf>,
+    dir: PathBuf,
 }
 
-impl MinimalBenchServerProcess {
-    /// Starts a bare loop and waits for its first response.
-    pub fn start(
-        which: MinimalBenchServerKind,
-        dir: &Path,
-        placement: CpuAffinity,
-    ) -> Result<Self> {
+impl Arguments {
+    /// Runs the bare broker in this process.
+    pub fn serve(self) -> Result<()> {
+        let (address, options) = (self.listen, self.options);
+        let listener = TcpListener::bind(address).context(format!("listening at {address}"))?;
+        let limits = options.segment_bytes.zip(options.retention_bytes);
+        let options = bare_broker::Options {
+            partitions: options.partitions,
+            journal: options.journal,
+            memory_bytes: usize::from(options.memory_mib) << 20,
+            retention: limits.map(|(segment_bytes, retention_bytes)| Retention {
+                segment_bytes,
+                retention_bytes,
+            }),
+        };
+        match bare_broker::serve(listener, &self.dir, options)? {}
+    }
+}
+
+impl FloorProcess {
+    /// Starts a bare broker with its files in `dir`, and waits for its first response.
+    pub fn start(options: &Options, dir: &Path, affinity: CpuAffinity) -> Result<Self> {
         let address = free_address()?;
         let own = std::env::current_exe().context("looking for the own program")?;
         fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
+        let journal = options.journal.map(|it| format!("--journal={it:?}"));
+        let segment = options.segment_bytes;
+        let retention = options.retention_bytes;
         let mut command = Command::new(own);
-        let (name, removes) = match which {
-            MinimalBenchServerKind::Broker(_) => ("floor-broker", Some(dir.to_owned())),
-            MinimalBenchServerKind::Receive(_) => ("floor-receive", Some(dir.to_owned())),
-            MinimalBenchServerKind::Sendfile => ("floor-sendfile", None),
-        };
-        command.args([name, "--listen", &address.to_string(), "--dir"]);
-        command.arg(dir);
-        let retention = match which {
-            MinimalBenchServerKind::Broker(options) => {
-                command.arg(format!("--partitions={}", options.partitions));
-                command.arg(format!("--memory-mib={}", options.memory_bytes >> 20));
-                command.args(
-                    options
-                        .journal
-                        .map(|it| format!("--journal={it:?}").to_lowercase()),
-                );
-                options.retention
-            }
-            MinimalBenchServerKind::Receive(options) => {
-                command.args(options.has_whole_responses.then_some("--whole-responses"));
-                options.retention
-            }
-            MinimalBenchServerKind::Sendfile => None,
-        };
-        if let Some(retention) = retention {
-            command.arg(format!("--segment-bytes={}", retention.segment_bytes));
-            command.arg(format!("--retention-bytes={}", retention.retention_bytes));
-        }
+        command
+            .args(["floor-broker", "--listen", &address.to_string(), "--dir"])
+            .arg(dir)
+            .arg(format!("--partitions={}", options.partitions))
+            .arg(format!("--memory-mib={}", options.memory_mib))
+            .args(journal.map(|it| it.to_lowercase()))
+            .args(segment.map(|it| format!("--segment-bytes={it}")))
+            .args(retention.map(|it| format!("--retention-bytes={it}")));
         let output = dir.join("output.log");
-        let mut process = BenchChildProcess::start(name, &mut command, &output, placement)?;
-        process.wait_until(|| BenchAdminClient::ping(address).is_ok())?;
+        let mut process =
+            BenchChildProcess::start("the bare broker", &mut command, &output, affinity)?;
+        process.wait_until(|| BenchAdminClient::connect_to(address).is_ok())?;
         Ok(Self {
             process,
             address,
-            removes,
+            dir: dir.to_owned(),
         })
     }
 
@@ -86,18 +109,14 @@ impl MinimalBenchServerProcess {
         self.process.pid()
     }
 
-    /// Writes the files that the loop has created to the disk, and drops them from the page cache.
+    /// Writes its files to the disk, and drops them from the page cache.
     pub fn evict(&self) -> Result<()> {
-        let evicted = self.removes.as_deref().map_or(Ok(()), evict_directory);
-        evicted.context("evicting the bare loop's files from the page cache")
+        evict_directory(&self.dir).context("evicting the bare broker's files from the page cache")
     }
 
-    /// Stops the loop and deletes its files.
+    /// Stops it and deletes its files.
     pub fn remove(self) -> Result<()> {
         drop(self.process);
-        match self.removes {
-            None => Ok(()),
-            Some(dir) => fs::remove_dir_all(&dir).context(format!("removing {}", dir.display())),
-        }
+        fs::remove_dir_all(&self.dir).context(format!("removing {}", self.dir.display()))
     }
 }

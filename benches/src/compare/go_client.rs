@@ -37,9 +37,7 @@ pub struct Load {
     pub seconds: f64,
     pub record_bytes: u64,
     pub linger_ms: u32,
-    pub codec: &'static str,
     pub keyed: bool,
-    pub keys: u64,
     pub consumed: bool,
     pub ends_on_time: bool,
 }
@@ -93,7 +91,7 @@ impl GoClient {
     pub fn run(&self, load: &Load, pids: &[u32]) -> Result<(Report, Cost)> {
         let mut command = Command::new(self.dir.join("franz-go"));
         command.arg(serde_json::json!(load).to_string());
-        let (process, _input, output) = BenchChildProcess::start_piped(
+        let (process, output) = BenchChildProcess::start_piped(
             "franz-go",
             &mut command,
             &self.dir.join(format!("{}.log", load.topic)),

@@ -4,10 +4,14 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use generator::clock::Nanos;
 use serde::Serialize;
 
+/// How long the other work on the machine is observed.
+const OBSERVED: Nanos = Nanos(1_000_000_000);
+
 /// The properties of a machine that affect the results.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Default, Serialize)]
 pub struct MachineDescription {
     pub processor: String,
     /// The number of cores that this process can use.
@@ -16,7 +20,9 @@ pub struct MachineDescription {
     pub kernel: String,
     /// The file system of the data directories.
     pub file_system: String,
-    /// The git commit of the source code.
+    /// The share of the cores' time that was in use before the runs, or taken by the host of a virtual machine.
+    pub busy_percent: f64,
+    /// The git commit of the current directory.
     pub commit: String,
     pub date: String,
 }
@@ -33,6 +39,7 @@ impl MachineDescription {
             memory_gib: (memory_kib / 1024.0 / 1024.0).round(),
             kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
             file_system: file_system(&read("/proc/self/mounts"), dir),
+            busy_percent: busy_percent(),
             commit: output("git", &["describe", "--always", "--dirty"]),
             date: output("date", &["--utc", "+%Y-%m-%d"]),
         }
@@ -46,14 +53,19 @@ pub fn memory_kib(name: &str) -> u64 {
     kib.trim_end_matches(" kB").parse().unwrap_or(0)
 }
 
-/// The time since the boot in which the host of a virtual machine did not run its cores; 0 if it cannot be read.
-pub fn steal_seconds() -> f64 {
-    /// The position in the first line of /proc/stat, and its unit.
-    const STEAL_COLUMN: usize = 8;
-    const TICKS_PER_S: f64 = 100.0;
-    let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
-    let ticks = stat.split_ascii_whitespace().nth(STEAL_COLUMN);
-    ticks.and_then(|it| it.parse().ok()).unwrap_or(0.0) / TICKS_PER_S
+fn busy_percent() -> f64 {
+    // The first line of /proc/stat has the ticks of eight states, of which the fourth and the fifth are idle.
+    let ticks = || {
+        let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
+        let states = stat.split_ascii_whitespace().skip(1).take(8);
+        let states = states.map(|it| it.parse().unwrap_or(0.0));
+        let idle = states.clone().skip(3).take(2).sum::<f64>();
+        (idle, states.sum::<f64>())
+    };
+    let before = ticks();
+    OBSERVED.pause();
+    let after = ticks();
+    100.0 * (1.0 - (after.0 - before.0) / (after.1 - before.1))
 }
 
 fn field(text: &str, name: &str) -> String {

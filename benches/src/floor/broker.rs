@@ -24,9 +24,9 @@ use generator::{IoErrorContextExt, Result};
 use rustix::buffer::spare_capacity;
 use rustix::event::{Timespec, epoll};
 use rustix::io::Errno;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::floor::segments::MinimalBenchServerRetention;
-use crate::login_burst::raise_file_limit;
+use crate::floor::segments::Retention;
 use connection::Connection;
 pub use journal::JournalKind;
 use storage::Storage;
@@ -48,7 +48,7 @@ pub struct Options {
     /// The memory for the newest batches of all partitions. Older batches are sent from the files.
     pub memory_bytes: usize,
     /// Without it each partition is one file that only grows.
-    pub retention: Option<MinimalBenchServerRetention>,
+    pub retention: Option<Retention>,
     /// Without one each batch is written to its partition's file before its response.
     pub journal: Option<JournalKind>,
 }
@@ -80,6 +80,16 @@ pub fn serve(listener: TcpListener, dir: &Path, options: Options) -> Result<Infa
         broker.storage.write_appended()?;
         broker.respond()?;
     }
+}
+
+/// The usual soft limit is 1,024 files.
+fn raise_file_limit() -> Result<()> {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let raised = Rlimit {
+        current: maximum,
+        maximum,
+    };
+    setrlimit(Resource::Nofile, raised).context("raising the limit of open files")
 }
 
 struct Broker {

@@ -21,12 +21,8 @@ use protocol::wire::{EncodeError, EncodedFrame, WireDecoder, WireEncoder};
 use generator::frames::{self, DecodeFn, VersionedApi};
 use generator::{BenchError, Result};
 
-const PRODUCE_VERSION: i16 = 9;
-const FETCH_VERSION: i16 = 12;
-/// The supported APIs, each with its only version. A server may choose other versions of the first two.
-const SUPPORTED: [(ApiKey, i16); 6] = [
-    (ApiKey::Produce, PRODUCE_VERSION),
-    (ApiKey::Fetch, FETCH_VERSION),
+/// The APIs that are handled here, each with its only version.
+const SUPPORTED: [(ApiKey, i16); 4] = [
     (ApiKey::ListOffsets, 7),
     (ApiKey::Metadata, 9),
     (ApiKey::ApiVersions, 3),
@@ -46,7 +42,7 @@ pub struct RequestHeaderPrefix {
 
 /// The cluster that clients see.
 #[derive(Clone, Debug)]
-pub struct MinimalBenchServerClusterMetadata {
+pub struct Cluster {
     /// The address of the only broker.
     pub address: SocketAddr,
     /// The number of records in each partition of any topic.
@@ -57,19 +53,6 @@ pub struct MinimalBenchServerClusterMetadata {
     pub produce_version: i16,
     /// The only version of Fetch.
     pub fetch_version: i16,
-}
-
-impl MinimalBenchServerClusterMetadata {
-    /// A cluster whose logs begin at 0, with the versions that [`RequestHeaderPrefix::is`] accepts.
-    pub fn new(address: SocketAddr, records: Vec<i64>) -> Self {
-        Self {
-            address,
-            start_offsets: vec![0; records.len()],
-            records,
-            produce_version: PRODUCE_VERSION,
-            fetch_version: FETCH_VERSION,
-        }
-    }
 }
 
 impl RequestHeaderPrefix {
@@ -86,17 +69,14 @@ impl RequestHeaderPrefix {
             correlation: i32::from_be_bytes([c0, c1, c2, c3]),
         })
     }
-
-    /// Whether the request is of this API in the supported version.
-    pub fn is(self, key: ApiKey) -> bool {
-        self.key == key.code() && SUPPORTED.contains(&(key, self.version))
-    }
 }
 
 /// Returns the response to ApiVersions, Metadata, ListOffsets or InitProducerId as a frame.
-pub fn respond(frame: &[u8], cluster: &MinimalBenchServerClusterMetadata) -> Result<Vec<u8>> {
+pub fn respond(frame: &[u8], cluster: &Cluster) -> Result<Vec<u8>> {
     let head = RequestHeaderPrefix::of(frame)?;
-    let known = SUPPORTED.into_iter().find(|&(key, _)| head.is(key));
+    let known = SUPPORTED
+        .into_iter()
+        .find(|(key, version)| (key.code(), *version) == (head.key, head.version));
     let encoded = match known {
         Some((key @ ApiKey::ApiVersions, version)) => {
             let response = api_versions(cluster);
@@ -131,7 +111,7 @@ pub fn respond(frame: &[u8], cluster: &MinimalBenchServerClusterMetadata) -> Res
         }
         _ => {
             return Err(BenchError::Broken(format!(
-                "a bare loop cannot answer {head:?}"
+                "the bare broker cannot answer {head:?}"
             )));
         }
     };
@@ -166,29 +146,27 @@ pub fn write(
     })
 }
 
-fn api_versions(cluster: &MinimalBenchServerClusterMetadata) -> ApiVersionsResponse<'static> {
-    let spoken = |(key, version): (ApiKey, i16)| {
-        let version = match key {
-            ApiKey::Produce => cluster.produce_version,
-            ApiKey::Fetch => cluster.fetch_version,
-            _ => version,
-        };
-        ApiVersion {
-            api_key: key.code(),
-            min_version: version,
-            max_version: version,
-        }
+fn api_versions(cluster: &Cluster) -> ApiVersionsResponse<'static> {
+    let spoken = |(key, version): (ApiKey, i16)| ApiVersion {
+        api_key: key.code(),
+        min_version: version,
+        max_version: version,
     };
+    let of_records = [
+        (ApiKey::Produce, cluster.produce_version),
+        (ApiKey::Fetch, cluster.fetch_version),
+    ];
     ApiVersionsResponse {
-        api_keys: SUPPORTED.map(spoken).to_vec(),
+        api_keys: of_records
+            .into_iter()
+            .chain(SUPPORTED)
+            .map(spoken)
+            .collect(),
         ..Default::default()
     }
 }
 
-fn metadata<'a>(
-    request: &MetadataRequest<'a>,
-    cluster: &MinimalBenchServerClusterMetadata,
-) -> MetadataResponse<'a> {
+fn metadata<'a>(request: &MetadataRequest<'a>, cluster: &Cluster) -> MetadataResponse<'a> {
     let partition = |index| MetadataResponsePartition {
         partition_index: index,
         leader_id: 0,
@@ -217,7 +195,7 @@ fn metadata<'a>(
 
 fn list_offsets<'a>(
     request: &ListOffsetsRequest<'a>,
-    cluster: &MinimalBenchServerClusterMetadata,
+    cluster: &Cluster,
 ) -> ListOffsetsResponse<'a> {
     let partition = |requested: &ListOffsetsPartition| {
         let offsets = match requested.timestamp {

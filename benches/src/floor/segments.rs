@@ -1,18 +1,17 @@
-//! The files of one partition of a bare loop, with segments and retention by size if they are asked for.
+//! The files of one partition of the bare broker, with segments and retention by size if they are asked for.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::thread::{self, JoinHandle};
 
 use generator::{BenchError, IoErrorContextExt, Result};
 
-/// When a bare loop begins a new file, and how much it keeps.
+/// When the bare broker begins a new file, and how much it keeps.
 #[derive(Clone, Copy, Debug)]
-pub struct MinimalBenchServerRetention {
+pub struct Retention {
     /// `segment.bytes`.
     pub segment_bytes: u64,
     /// `retention.bytes`: a segment is deleted if at least this much remains.
@@ -20,9 +19,9 @@ pub struct MinimalBenchServerRetention {
 }
 
 /// The files of one partition. A position in the log counts the bytes of all earlier segments, deleted ones too.
-pub(super) struct MinimalBenchServerLog {
+pub(super) struct Log {
     first_path: PathBuf,
-    retention: Option<MinimalBenchServerRetention>,
+    retention: Option<Retention>,
     active: File,
     active_path: PathBuf,
     active_bytes: u64,
@@ -38,12 +37,8 @@ pub(super) struct MinimalBenchServerLog {
     deletion: Option<JoinHandle<Result<()>>>,
 }
 
-impl MinimalBenchServerLog {
-    pub fn create(
-        dir: &Path,
-        partition: usize,
-        retention: Option<MinimalBenchServerRetention>,
-    ) -> Result<Self> {
+impl Log {
+    pub fn create(dir: &Path, partition: usize, retention: Option<Retention>) -> Result<Self> {
         let path = dir.join(format!("{partition}.frames"));
         Ok(Self {
             retention,
@@ -58,16 +53,6 @@ impl MinimalBenchServerLog {
             rolls: 0,
             deletion: None,
         })
-    }
-
-    pub fn append(&mut self, frame: &[u8]) -> Result<()> {
-        let position = self.reserve(frame.len());
-        let written = self.active.write_all_at(frame, position);
-        written.context("writing")?;
-        match self.is_full() {
-            true => self.roll_and_delete(),
-            false => Ok(()),
-        }
     }
 
     /// Returns where in the active segment the caller must write `bytes`, before the next roll.
@@ -132,7 +117,7 @@ impl MinimalBenchServerLog {
     }
 
     /// Deletes on another thread, as brokers do: freeing a file's pages takes tens of milliseconds, and a pause of
-    /// the bare loop must be one that no server can avoid.
+    /// the bare broker must be one that no server can avoid.
     fn delete_beyond(&mut self, retention_bytes: u64) -> Result<()> {
         if self.deletion.as_ref().is_some_and(|it| !it.is_finished()) {
             return Ok(());
@@ -170,13 +155,16 @@ mod tests {
     #[test]
     fn the_oldest_segments_beyond_the_retention_are_deleted() {
         let dir = tempfile::tempdir().expect("directory");
-        let retention = MinimalBenchServerRetention {
+        let retention = Retention {
             segment_bytes: 100,
             retention_bytes: 150,
         };
-        let mut log = MinimalBenchServerLog::create(dir.path(), 3, Some(retention)).expect("log");
+        let mut log = Log::create(dir.path(), 3, Some(retention)).expect("log");
         for _ in 0..11 {
-            log.append(&[0; 50]).expect("written");
+            log.reserve(50);
+            if log.is_full() {
+                log.roll_and_delete().expect("rolled");
+            }
             if let Some(deletion) = log.deletion.take() {
                 deletion.join().expect("no panic").expect("deleted");
             }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use benches::floor::handshake::{self, MinimalBenchServerClusterMetadata, RequestHeaderPrefix};
+use benches::floor::handshake::{self, Cluster, RequestHeaderPrefix};
 use protocol::api::ApiKey;
 use protocol::batch::{BASE_OFFSET_AT, BatchIter};
 use protocol::messages::fetch::{
@@ -81,21 +81,23 @@ fn attend(mut stream: TcpStream, address: SocketAddr, partitions: &Partitions) {
         let mut frame = vec![0; u32::from_be_bytes(length) as usize];
         stream.read_exact(&mut frame).expect("the rest of a frame");
         let head = RequestHeaderPrefix::of(&frame).expect("a header");
-        let response = if head.is(ApiKey::Produce) {
+        let response = if head.key == ApiKey::Produce.code() {
             if partitions.fault == Fault::HangUp {
                 return;
             }
             produce(&frame, head, partitions)
-        } else if head.is(ApiKey::Fetch) {
+        } else if head.key == ApiKey::Fetch.code() {
             fetch(&frame, head, partitions)
         } else {
             let logs = partitions.logs.lock().expect("logs");
-            let records = logs.iter().map(|log| log.end).collect();
-            handshake::respond(
-                &frame,
-                &MinimalBenchServerClusterMetadata::new(address, records),
-            )
-            .expect("handshake")
+            let cluster = Cluster {
+                address,
+                records: logs.iter().map(|log| log.end).collect(),
+                start_offsets: vec![0; logs.len()],
+                produce_version: 9,
+                fetch_version: 12,
+            };
+            handshake::respond(&frame, &cluster).expect("handshake")
         };
         if stream.write_all(&response).is_err() {
             return;

@@ -25,7 +25,7 @@ static S3: LazyLock<SeaweedFs> = LazyLock::new(|| {
     let program = program.expect("SeaweedFS is installed: cargo xtask peers");
     // The server creates a directory with this unused name.
     let directory = temporary().path().to_owned();
-    let started = SeaweedFs::start(&program, &directory, [(); 8].map(|()| free_port()), &[]);
+    let started = SeaweedFs::start(&program, &directory, [(); 8].map(|()| free_port()));
     started.unwrap_or_else(|error| panic!("{error}"))
 });
 

@@ -3,7 +3,6 @@
 //! Each one is in the module of the same name. They never prompt for input, so that they run without a
 //! terminal.
 
-mod bench_engine;
 mod chaos;
 mod check;
 mod clients;
@@ -56,9 +55,7 @@ usage: cargo xtask <chore>
                  that chiplog lacks; by default of the newest one in tests/peers (needs Java and Maven)
   fuzz [MINUTES [TARGET]]  run every fuzz target, or one, for MINUTES each (10 if not given)
   fuzz --build   only compile them
-  defects        build each bug-* feature, and require that a test fails
-  bench-engine [--save]
-                 run the engine's criterion benchmarks and compare them with the baseline, or replace it";
+  defects        build each bug-* feature, and require that a test fails";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -96,7 +93,6 @@ fn run(arguments: &[String]) -> Result<(), XtaskError> {
         }
         ["compare-kafka"] => compare_kafka::run(gen_messages::NEWEST_RELEASE),
         ["compare-kafka", version] => compare_kafka::run(version),
-        ["bench-engine", arguments @ ..] => bench_engine::run(arguments),
         ["defects"] => defects::run(),
         ["fuzz", "--build"] => fuzz::build(),
         ["fuzz", minutes @ ..] => fuzz::run(minutes),

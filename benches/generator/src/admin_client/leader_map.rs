@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use client::CoordinatorType;
-use protocol::api::ApiKey;
 use protocol::messages::find_coordinator::FindCoordinatorRequest;
-use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 use super::BenchAdminClient;
 use crate::endpoint::BrokerConnector;
@@ -34,16 +32,7 @@ impl BenchLeaderMap {
 impl BenchAdminClient {
     /// The current leaders of these topics, in one request.
     pub(crate) fn leader_map(&mut self, topics: &[String]) -> Result<BenchLeaderMap> {
-        let topic = |name: &String| MetadataRequestTopic {
-            name: Some(name.clone().into()),
-            ..MetadataRequestTopic::default()
-        };
-        let version = self.negotiate(ApiKey::Metadata, 1..=12)?.version;
-        let response = self.call(&MetadataRequest {
-            topics: Some(topics.iter().map(topic).collect()),
-            allow_auto_topic_creation: version < 4,
-            ..MetadataRequest::default()
-        })?;
+        let response = self.metadata(topics)?;
         let mut brokers = BTreeMap::new();
         for broker in &response.brokers {
             let mut partitions = response.topics.iter().flat_map(|it| &it.partitions);

@@ -1,7 +1,7 @@
 //! Creates topics.
 
 use protocol::messages::create_topics::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
 
 use super::{BenchAdminClient, REQUEST_TIMEOUT_MS};
@@ -16,9 +16,6 @@ pub struct BenchTopicSpec {
     pub partitions: u32,
     /// The number of replicas of each partition.
     pub replication_factor: i16,
-    /// The brokers with the replicas of each partition, the leader first. If it is empty, the cluster
-    /// chooses them.
-    pub replicas: Vec<Vec<i32>>,
     /// The configuration, as (key, value).
     pub settings: Vec<(String, String)>,
 }
@@ -30,20 +27,11 @@ impl BenchAdminClient {
             name: name.clone().into(),
             value: Some(value.clone().into()),
         };
-        let assignment = |(partition, brokers): (usize, &Vec<i32>)| CreatableReplicaAssignment {
-            partition_index: partition as i32,
-            broker_ids: brokers.clone(),
-        };
-        let (num_partitions, replication_factor) = match topic.replicas.is_empty() {
-            true => (topic.partitions as i32, topic.replication_factor),
-            false => (-1, -1),
-        };
         let request = CreateTopicsRequest {
             topics: vec![CreatableTopic {
                 name: topic.name.clone().into(),
-                num_partitions,
-                replication_factor,
-                assignments: topic.replicas.iter().enumerate().map(assignment).collect(),
+                num_partitions: topic.partitions as i32,
+                replication_factor: topic.replication_factor,
                 configs: topic.settings.iter().map(setting).collect(),
                 ..CreatableTopic::default()
             }],

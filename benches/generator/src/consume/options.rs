@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser};
+use clap::Args;
 
 use crate::clock::Nanos;
 use crate::driver::{BenchGroupPlan, BenchGroupRead, BenchRunPlan, StrictPlan};
@@ -63,19 +63,6 @@ pub struct ConsumeBenchOptions {
     /// Print JSON.
     #[arg(long)]
     pub json: bool,
-}
-
-/// The options as a separate command, to get their defaults.
-#[derive(Parser)]
-struct ConsumeBenchDefaultOptionsParser {
-    #[command(flatten)]
-    options: ConsumeBenchOptions,
-}
-
-impl Default for ConsumeBenchOptions {
-    fn default() -> Self {
-        ConsumeBenchDefaultOptionsParser::parse_from(["consume"]).options
-    }
 }
 
 impl ConsumeBenchOptions {

@@ -67,8 +67,6 @@ pub struct StrictPlan {
     pub keys: u64,
     /// What selects it instead.
     pub partitioner: Partitioner,
-    /// Whether responses to Produce have only the correlation id.
-    pub is_bare_loop: bool,
     /// Whether consumers have fetch sessions.
     pub has_sessions: bool,
     /// The number of records after which all consumers together stop.

@@ -23,8 +23,6 @@ pub struct BenchProduceSettings {
     pub acks: i16,
     pub timeout_ms: i32,
     pub api: VersionedApi,
-    /// Whether responses have only the correlation id.
-    pub is_bare_loop: bool,
 }
 
 /// The response for one partition.
@@ -95,9 +93,6 @@ pub fn read_response(
     responses.clear();
     let api = wire.api;
     api.read_response(frame, correlation, |decoder, version| {
-        if wire.is_bare_loop {
-            return Ok(Nanos(0));
-        }
         let response = ProduceResponse::decode(decoder, version)?;
         let topics = response.responses.iter();
         for partition in topics.flat_map(|topic| &topic.partition_responses) {

@@ -65,7 +65,6 @@ impl BenchWorkloadProducer {
                 acks: plan.producers.acks,
                 timeout_ms: plan.request_timeout.millis() as i32,
                 api: run.produce_api,
-                is_bare_loop: plan.strict.is_some_and(|it| it.is_bare_loop),
             },
             identity: run.producer_ids.get(number).copied(),
             source: BenchProducerRecordSource::new(plan, number, partitions),
@@ -262,10 +261,6 @@ impl BenchWorkloadProducer {
             responses.sort_unstable_by_key(|it| it.partition);
             count_request(&sent, now, services);
             for batch in sent.content {
-                if self.wire.is_bare_loop {
-                    self.acknowledge(batch, 0, now, services);
-                    continue;
-                }
                 let found =
                     (self.responses).binary_search_by_key(&batch.partition, |it| it.partition);
                 let Ok(found) = found else {

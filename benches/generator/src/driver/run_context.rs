@@ -219,11 +219,8 @@ impl BenchRunTopic {
         if topic.leaders.is_empty() {
             return Err(BenchError::Broken(format!("{name} has no partition")));
         }
-        let (groups, acks) = match plan.strict {
-            Some(strict) if strict.is_bare_loop => (&[][..], 0),
-            Some(_) => (&[][..], plan.producers.acks),
-            None => (&plan.groups[..], plan.producers.acks),
-        };
+        let groups = plan.strict.map_or(&plan.groups[..], |_| &[]);
+        let acks = plan.producers.acks;
         let ledger = |first: &i64| Mutex::new(BenchPartitionLedger::new(*first, groups, acks));
         let start_offsets = match plan.strict.is_some() && plan.catch_up_groups() > 0 {
             true => BenchAdminClient::offsets(&topic, BenchOffsetSpec::Earliest)?,

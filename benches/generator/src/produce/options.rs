@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser};
+use clap::Args;
 use protocol::batch::Compression;
 
 use crate::clock::Nanos;
@@ -110,28 +110,12 @@ pub struct ProduceBenchOptions {
     /// Compare the end offsets after the run with the number of records.
     #[arg(long)]
     pub verify_offsets: bool,
-    /// The server is a bare loop, whose responses are empty.
-    #[arg(long)]
-    pub raw_target: bool,
     /// Timeout of a response, in seconds or with a unit.
     #[arg(long, default_value_t = 30.0, value_name = "TIME", value_parser = parse_seconds)]
     pub timeout: f64,
     /// Print JSON.
     #[arg(long)]
     pub json: bool,
-}
-
-/// The options as a separate command, to get their defaults.
-#[derive(Parser)]
-struct ProduceBenchDefaultOptionsParser {
-    #[command(flatten)]
-    options: ProduceBenchOptions,
-}
-
-impl Default for ProduceBenchOptions {
-    fn default() -> Self {
-        ProduceBenchDefaultOptionsParser::parse_from(["produce"]).options
-    }
 }
 
 impl ProduceBenchOptions {
@@ -154,9 +138,6 @@ impl ProduceBenchOptions {
         }
         if self.keys > 0 && (self.end_to_end || self.compression()? != Compression::None) {
             return unusable("--keys goes with neither --end-to-end nor compression");
-        }
-        if self.raw_target && (self.idempotent || self.verify_offsets || self.end_to_end) {
-            return unusable("a bare loop knows no producer ids and no offsets");
         }
         self.acks()?;
         self.compression()?;
@@ -210,7 +191,6 @@ impl ProduceBenchOptions {
                 seed: self.seed,
                 keys: self.keys,
                 partitioner: self.rate.map_or(Partitioner::Sticky, |_| self.partitioner),
-                is_bare_loop: self.raw_target,
                 has_sessions: true,
                 fetched_max: None,
             }),

@@ -12,7 +12,7 @@ use protocol::api::ApiKey;
 use super::storage::Storage;
 use super::wire::{Reader, Responses};
 use super::{fetch, produce};
-use crate::floor::handshake::{self, MinimalBenchServerClusterMetadata, RequestHeaderPrefix};
+use crate::floor::handshake::{self, Cluster, RequestHeaderPrefix};
 
 /// The first size of the receive buffer. Only the part that is used takes memory.
 const RECEIVE_BYTES: usize = 8 << 20;
@@ -132,9 +132,9 @@ impl WaitingFetch {
     }
 }
 
-fn cluster(storage: &Storage, address: SocketAddr) -> MinimalBenchServerClusterMetadata {
+fn cluster(storage: &Storage, address: SocketAddr) -> Cluster {
     let (start_offsets, records) = storage.offsets().map(|it| (it.start, it.end)).unzip();
-    MinimalBenchServerClusterMetadata {
+    Cluster {
         address,
         records,
         start_offsets,

@@ -15,7 +15,7 @@ use super::Options;
 use super::journal::Journal;
 use super::wire::{FileSlice, Responses};
 use super::write_ring::{Write, WriteRing};
-use crate::floor::segments::MinimalBenchServerLog;
+use crate::floor::segments::Log;
 
 /// A partition with this much pending is written before its turn.
 const PENDING_BYTES_MAX: u64 = 256 << 10;
@@ -44,7 +44,7 @@ struct Partition {
     end_offset: i64,
     /// All batches that retention has kept.
     batches: VecDeque<Batch>,
-    log: MinimalBenchServerLog,
+    log: Log,
     /// Only the journal has them.
     pending: Vec<UnwrittenBatch>,
 }
@@ -74,7 +74,7 @@ impl Storage {
                 end_offset: 0,
                 batches: VecDeque::new(),
                 pending: Vec::new(),
-                log: MinimalBenchServerLog::create(dir, index, options.retention)?,
+                log: Log::create(dir, index, options.retention)?,
             })
         };
         let journal = options

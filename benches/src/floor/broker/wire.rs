@@ -11,7 +11,9 @@ use rustix::io::retry_on_intr;
 use rustix::net::sockopt::set_socket_send_buffer_size;
 use rustix::net::{SendFlags, send};
 
-use crate::floor::sendfile::SEND_BUFFER_BYTES;
+/// SO_SNDBUF of the sockets, as in chiplog's default configuration. Without a limit the kernel buffers several MiB in
+/// the socket, which are no longer in the CPU cache when they are read. With a smaller buffer, the reader waits more often.
+const SEND_BUFFER_BYTES: usize = 262_144;
 
 /// The part of a request that was not read yet.
 pub struct Reader<'a>(&'a [u8]);

@@ -1,9 +1,8 @@
 // Command bench sends one load of bench-compare with franz-go, whose settings stay the defaults except for linger and
-// codec. Its argument is the load as JSON. It prints "measuring" when the measured part begins, then the result as JSON.
+// compression. Its argument is the load as JSON. It prints "measuring" when the measured part begins, then the result as JSON.
 package main
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -27,17 +26,15 @@ type load struct {
 	Server      string
 	Certificate string // If not empty, clients use TLS and trust the certificate in this file.
 	Topic       string
-	Producers   int     // With more than one, each has one record in flight. With none, Records are consumed at Rate.
+	Producers   int     // With more than one, each has one record in flight. With none, Records are consumed.
 	Rate        float64 // Records per second; 0 is the highest rate.
 	Records     int64   // The load ends after this number if it is not 0, and otherwise after Seconds.
 	Seconds     float64
 	RecordBytes int `json:"record_bytes"`
 	LingerMs    int `json:"linger_ms"`
-	Codec       string
 	Keyed       bool
-	Keys        int64 // If not 0, the keys repeat after this number.
-	Consumed    bool  // A consumer reads at the tail.
-	EndsOnTime  bool  `json:"ends_on_time"` // The load ends after Seconds even if records that were due are unsent.
+	Consumed    bool // A consumer reads at the tail.
+	EndsOnTime  bool `json:"ends_on_time"` // The load ends after Seconds even if records that were due are unsent.
 }
 
 // A load that ends by time begins this much earlier, to connect and to get a producer id.
@@ -94,7 +91,9 @@ func main() {
 	if err := syscall.Mlockall(syscall.MCL_CURRENT); err != nil {
 		log.Print("the program is not locked in memory: ", err)
 	}
-	values := l.values()
+	// The random bytes from which values are cut.
+	values := make([]byte, 4<<20)
+	rand.New(rand.NewSource(1)).Read(values)
 	start := time.Now()
 	measured := &latencies{begin: start, bySecond: []float64{}}
 	if l.Records == 0 {
@@ -130,18 +129,6 @@ func main() {
 	}))
 }
 
-// values returns bytes from which values are cut: random ones, or for a codec words of a small vocabulary.
-func (l load) values() []byte {
-	random := rand.New(rand.NewSource(1))
-	values := make([]byte, 4<<20)
-	random.Read(values)
-	const words, wordBytes = 32, 16
-	for at := words * wordBytes; l.Codec != "none" && at < len(values); at += wordBytes {
-		copy(values[at:at+wordBytes-2], values[random.Intn(words)*wordBytes:])
-	}
-	return values
-}
-
 // client returns a client of the load's server.
 func (l load) client(options ...kgo.Opt) *kgo.Client {
 	options = append(options, kgo.SeedBrokers(l.Server))
@@ -159,9 +146,8 @@ func (l load) client(options ...kgo.Opt) *kgo.Client {
 
 // produce returns the number of acknowledged records.
 func (l load) produce(values []byte, start time.Time, measured *latencies) (sent int64) {
-	codecs := map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
 	client := l.client(kgo.DefaultProduceTopic(l.Topic), kgo.RecordDeliveryTimeout(2*time.Minute),
-		kgo.ProducerLinger(time.Duration(l.LingerMs)*time.Millisecond), kgo.ProducerBatchCompression(codecs[l.Codec]))
+		kgo.ProducerLinger(time.Duration(l.LingerMs)*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	now := start
 	for ; l.Records == 0 || sent < l.Records; sent++ {
 		var intended time.Time
@@ -183,7 +169,7 @@ func (l load) produce(values []byte, start time.Time, measured *latencies) (sent
 		at := int(sent) * l.RecordBytes % (len(values) - l.RecordBytes)
 		record := &kgo.Record{Value: values[at : at+l.RecordBytes]}
 		if l.Keyed {
-			record.Key = binary.BigEndian.AppendUint64(nil, uint64(sent%cmp.Or(l.Keys, math.MaxInt64)))
+			record.Key = binary.BigEndian.AppendUint64(nil, uint64(sent))
 		}
 		done := func(_ *kgo.Record, err error) {
 			check(err)
@@ -208,7 +194,6 @@ func (l load) due(start time.Time, record int64) time.Time {
 func (l load) consume(count *atomic.Int64) {
 	client := l.client(kgo.ConsumeTopics(l.Topic))
 	silence := time.AfterFunc(time.Minute, func() { log.Fatal("the consumer gets no records") })
-	start := time.Now()
 	next := map[int32]int64{}
 	for {
 		fetches := client.PollFetches(context.Background())
@@ -220,10 +205,7 @@ func (l load) consume(count *atomic.Int64) {
 			}
 			next[record.Partition]++
 		})
-		total := count.Add(int64(fetches.NumRecords()))
-		if l.Producers == 0 && l.Rate > 0 {
-			time.Sleep(time.Until(l.due(start, total)))
-		}
+		count.Add(int64(fetches.NumRecords()))
 	}
 }
 

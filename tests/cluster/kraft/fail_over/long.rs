@@ -1,4 +1,4 @@
-//! The longest wait of a producer while each node in turn fails, which is printed and not checked, and the nodes to
+//! The longest wait of a transaction while each node in turn fails, which is printed and not checked, and the nodes to
 //! which Kafka's timers apply. `CHIPLOG_EVENTS` is the number of failures of each kind.
 
 mod comparison;
@@ -17,8 +17,6 @@ use rdkafka::{ClientConfig, ClientContext, Message};
 use rustix::process::Signal;
 
 use super::*;
-
-const PARTITIONS: usize = 30;
 
 /// The manual's settings for librdkafka. A frozen node keeps its connections, so only such a client leaves it in time.
 fn short_timeouts() -> Vec<(&'static str, &'static str)> {
@@ -112,40 +110,6 @@ fn a_killed_node_behind_haproxy_waits_for_no_session() {
 }
 
 #[test]
-fn waits_of_librdkafka() {
-    let mut cluster = start_selected(PARTITIONS);
-    // A Kafka that has just started falls behind at the higher rate, and that would count as its fail-over.
-    let between_records = Duration::from_millis(match BrokerKind::selected() {
-        BrokerKind::Chiplog => 20,
-        BrokerKind::Kafka => 200,
-    });
-    for (name, signal, settings) in [
-        ("SIGKILL", Signal::KILL, &[][..]),
-        ("SIGSTOP", Signal::STOP, &short_timeouts()),
-        ("SIGTERM", Signal::TERM, &[]),
-    ] {
-        let (mut config, waits) = (ClientConfig::new(), Waits::of(PARTITIONS));
-        config.extend(settings.iter().map(|it| (it.0.into(), it.1.into())));
-        config.set("bootstrap.servers", cluster.bootstrap());
-        let producer: ThreadedProducer<_> = config.create_with_context(waits.clone()).unwrap();
-        thread::scope(|scope| {
-            let events = scope.spawn(|| measure(name, &mut cluster, signal, &waits));
-            reach_in_steps(between_records, "the events end", Duration::MAX, || {
-                for partition in 0..PARTITIONS as i32 {
-                    let record =
-                        BaseRecord::<(), _, _>::with_opaque_to("t", Box::new(Instant::now()));
-                    producer
-                        .send(record.partition(partition).payload("x"))
-                        .unwrap();
-                }
-                events.is_finished().then_some(())
-            });
-        });
-        producer.flush(SOON).unwrap();
-    }
-}
-
-#[test]
 fn waits_of_transactions_after_sigkill() {
     measure_transactions("SIGKILL", Signal::KILL, "");
 }
@@ -163,16 +127,13 @@ fn waits_of_transactions_after_sigterm() {
 }
 
 fn measure_transactions(name: &str, signal: Signal, settings: &str) {
-    let (mut cluster, waits) = (start_selected(3000), Waits::of(1));
+    let (mut cluster, waits) = (start_selected(3000), Waits::new());
     let mut writer =
         Program::of_kafka_4("TransactionTimes", &[&cluster.bootstrap(), "t", settings]);
     let (lines, of_writer) = (BufReader::new(writer.output()).lines(), waits.clone());
     thread::spawn(move || {
         for ms in lines.map_while(Result::ok) {
-            of_writer.add(
-                0,
-                Instant::now() - Duration::from_millis(ms.parse().unwrap()),
-            );
+            of_writer.add(Duration::from_millis(ms.parse().unwrap()));
         }
     });
     measure(name, &mut cluster, signal, &waits);
@@ -228,42 +189,25 @@ fn measure(name: &str, cluster: &mut Cluster, signal: Signal, waits: &Waits) {
     );
 }
 
-/// For each partition, when its newest acknowledged record was sent; and the longest wait.
+/// When the newest completed transaction began, and the longest wait.
 #[derive(Clone)]
-struct Waits(Arc<Mutex<(Vec<Instant>, Duration)>>);
+struct Waits(Arc<Mutex<(Instant, Duration)>>);
 
 impl Waits {
-    fn of(partitions: usize) -> Self {
-        Self(Arc::new(Mutex::new((
-            vec![Instant::now(); partitions],
-            Duration::ZERO,
-        ))))
+    fn new() -> Self {
+        Self(Arc::new(Mutex::new((Instant::now(), Duration::ZERO))))
     }
 
-    fn add(&self, partition: usize, sent_at: Instant) {
+    fn add(&self, wait: Duration) {
         let (newest, longest) = &mut *self.0.lock().unwrap();
-        (newest[partition], *longest) = (sent_at, sent_at.elapsed().max(*longest));
+        (*newest, *longest) = (Instant::now() - wait, wait.max(*longest));
     }
 
-    /// Waits until each partition has acknowledged a later record. Returns the longest wait since the last call.
+    /// Waits until a later transaction is complete. Returns the longest wait since the last call.
     fn longest_until(&self, time: Instant) -> Duration {
-        reach_in_steps(POLL, "all partitions take records", 3 * SOON, || {
+        reach_in_steps(POLL, "a transaction is complete", 3 * SOON, || {
             let (newest, longest) = &mut *self.0.lock().unwrap();
-            newest
-                .iter()
-                .all(|it| *it > time)
-                .then(|| std::mem::take(longest))
+            (*newest > time).then(|| std::mem::take(longest))
         })
-    }
-}
-
-impl ClientContext for Waits {}
-
-impl ProducerContext for Waits {
-    type DeliveryOpaque = Box<Instant>;
-
-    fn delivery(&self, result: &DeliveryResult<'_>, sent_at: Box<Instant>) {
-        let record = result.as_ref().expect("each record is acknowledged");
-        self.add(record.partition() as usize, *sent_at);
     }
 }

@@ -65,7 +65,6 @@ impl TestProgram {
         Some(TestProgram {
             directory: directory.display().to_string(),
             selection: match target["kind"][0].as_str()? {
-                "bench" => return None,
                 "lib" => "--lib".to_owned(),
                 kind => format!("--{kind}={}", target["name"].as_str()?),
             },
@@ -122,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn diagnostics_are_kept_once_and_benchmarks_are_not_tests() {
+    fn diagnostics_are_kept_once() {
         let program = |kind: &str| {
             json!({
                 "manifest_path": workspace_root().join("engine/Cargo.toml"),
@@ -133,7 +132,7 @@ mod tests {
         };
         let warning = json!({ "message": { "rendered": "warning: unused\n" } });
         let mut built = Build::default();
-        for message in [&warning, &program("bench"), &program("test"), &warning] {
+        for message in [&warning, &program("test"), &warning] {
             built.add(message);
         }
         assert_eq!(built.diagnostics, ["warning: unused\n"]);

@@ -1,4 +1,4 @@
-//! The CPU time of a process in nanoseconds, as the sum over its threads in /proc/PID/task.
+//! The CPU time of some threads of a process in nanoseconds, from /proc/PID/task.
 //!
 //! A thread that has ended is no longer listed there. It keeps the time of its last reading, and what it used after
 //! that is missing; `process_cost` includes that, but only counts clock ticks.
@@ -18,13 +18,8 @@ pub struct ThreadCpuMeter {
 }
 
 impl ThreadCpuMeter {
-    /// Begins to measure all threads of a process.
-    pub fn start(pid: u32) -> io::Result<Self> {
-        Self::start_for_threads(pid, "")
-    }
-
     /// Begins to measure the threads whose names contain `name_part`. Linux keeps 15 bytes of a name.
-    pub fn start_for_threads(pid: u32, name_part: &'static str) -> io::Result<Self> {
+    pub fn start(pid: u32, name_part: &'static str) -> io::Result<Self> {
         let last = HashMap::new();
         let mut meter = Self {
             pid,
@@ -41,15 +36,11 @@ impl ThreadCpuMeter {
             let thread = thread?;
             // A read fails if the thread has ended meanwhile.
             let read = |file| fs::read_to_string(thread.path().join(file));
-            if self.name_part.is_empty() || read("comm").is_ok_and(|it| it.contains(self.name_part))
-            {
+            if read("comm").is_ok_and(|it| it.contains(self.name_part)) {
                 let schedstat = read("schedstat").unwrap_or_default();
                 let on_cpu = schedstat.split(' ').next().and_then(|it| it.parse().ok());
                 readings.extend(on_cpu.map(|ns| (thread.file_name(), Nanos(ns))));
             }
-        }
-        if readings.is_empty() && self.name_part.is_empty() {
-            return Err(io::Error::other("no thread has a schedstat file"));
         }
         Ok(self.advance(readings))
     }
@@ -69,7 +60,7 @@ mod tests {
 
     #[test]
     fn threads_may_begin_and_end_between_readings() {
-        let mut meter = ThreadCpuMeter::start(std::process::id()).expect("own process");
+        let mut meter = ThreadCpuMeter::start(std::process::id(), "").expect("own process");
         let readings = |all: [(&str, u64); 2]| all.map(|(id, ns)| (id.into(), Nanos(ns))).into();
         meter.advance(readings([("stays", 100), ("ends", 900)]));
         let used = meter.advance(readings([("stays", 130), ("begins", 5)]));
