@@ -17,14 +17,6 @@ const CALLING_THREAD: u32 = 0;
 /// `None` until a thread is pinned: all threads then have the cores that they inherit.
 static SHARED_CORES: Mutex<Option<Vec<usize>>> = Mutex::new(None);
 
-/// Pins the calling thread to the `n`th of the cores that it may use (modulo their number), so that
-/// threads get different cores even if a container allows only cores 4-7. Returns the core's number.
-pub fn pin_to_core(n: usize) -> io::Result<usize> {
-    let cores = allowed_cores()?;
-    let core = cores[n % cores.len()];
-    pin_to(core).map(|()| core)
-}
-
 /// Pins the calling thread to the core with this number.
 pub fn pin_to(core: usize) -> io::Result<()> {
     let before = allowed_cores()?;
@@ -132,8 +124,8 @@ mod tests {
     fn a_pinned_thread_keeps_its_core_to_itself() {
         thread::spawn(|| {
             let all = allowed_cores().unwrap();
-            let core = pin_to_core(all.len() + 1).unwrap();
-            assert_eq!(core, all[1 % all.len()]);
+            let core = all[1 % all.len()];
+            pin_to(core).unwrap();
             assert_eq!(allowed_cores().unwrap(), vec![core]);
             assert_eq!(shared_cores().unwrap(), all);
             let started = spawn_unpinned("started", allowed_cores).unwrap();
