@@ -8,6 +8,14 @@
 //! simulated ZooKeeper (`chiplog_controller`, `controller_schedules`). `kraft` has the same replicas in a cluster
 //! with chiplog's own quorum.
 //!
+//! A schedule ends early if no replica with all committed records is left, or if a former leader's uncommitted records
+//! may pass for the newest ones: in a comparison of logs that have all lost records, or in a recovery of ZooKeeper. No
+//! more replicas lose records unnoticed than `min.insync.replicas` allows for, and no ZooKeeper is accepted by only some
+//! brokers. Logs without leader epochs occur only in one fixed schedule.
+//!
+//! Disks, logs, the sending of records, the replica fetcher's loop and the server's loop around the controller are
+//! simplified models. `tests/traps.md` names the tests that find defects in their real code.
+//!
 //! A seed that is replayed with `CHIPLOG_SEED` prints its steps. A full check runs more seeds in an optimised build.
 
 mod broker;
