@@ -141,6 +141,19 @@ impl LogDirectory {
         Self::open_among(path, &[])
     }
 
+    /// Replays the journals of `all` log directories of a node at the same time, since each has its own disk. Opening one
+    /// afterwards reports what has failed.
+    pub fn replay_all(all: &[PathBuf]) {
+        let has_journals = |it: &&PathBuf| replay::has_journals(it).unwrap_or(false);
+        let paths = Vec::from_iter(all.iter().filter(has_journals));
+        std::thread::scope(|scope| {
+            for path in paths.iter().filter(|_| paths.len() > 1) {
+                let thread = std::thread::Builder::new().name("replay".to_owned());
+                let _ = thread.spawn_scoped(scope, move || drop(Self::open_among(*path, all)));
+            }
+        });
+    }
+
     /// The replay also finds partitions that were moved by hand within `all` log directories. None of their logs may be open.
     pub fn open_among(
         path: impl Into<PathBuf>,

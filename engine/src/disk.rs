@@ -2,8 +2,8 @@
 //! inject an error or a crash at each of them (`fault`), and every error names the operation and
 //! the path ([`DiskError`]).
 //!
-//! Blocking functions are for start-up and `disk::offload`; those that return a future run on the
-//! core's ring. A `tidy` test checks that the rest of the engine makes no file system calls.
+//! Blocking functions are for start-up and `disk::offload`; those that return a future do not
+//! block their thread. A `tidy` test checks that the rest of the engine makes no file system calls.
 
 #![allow(
     clippy::manual_async_fn,
@@ -24,7 +24,7 @@ pub(crate) mod watch;
 pub(crate) use repairs::{copy_access, exchange, hard_link, open_uncached};
 pub(crate) use ring_write::{RingWrite, write_in_ring};
 pub(crate) use syncs::{
-    open_for_synced_writes, sync_all, sync_data, sync_data_in_ring, sync_file_system,
+    open_for_synced_writes, sync_all, sync_data, sync_data_async, sync_file_system,
 };
 
 use crate::disk::error::{DiskError, path_of};
@@ -162,9 +162,9 @@ pub(crate) fn try_read_at(
         .map_err(DiskError::of("read", file))
 }
 
-/// Appends `len` bytes from a position in a file to `buffer`, on the ring.
+/// Appends `len` bytes from a position in a file to `buffer`, without blocking.
 #[track_caller]
-pub(crate) fn read_in_ring(
+pub(crate) fn read_async(
     file: &ring::file::File,
     buffer: PooledBuffer,
     len: usize,
@@ -329,6 +329,8 @@ pub(crate) fn write_vectored_at(
         IoSlice::advance_slices(&mut slices, bytes);
         position += bytes as u64;
     }
+    #[cfg(test)]
+    fault::after_write(&file).map_err(DiskError::of("write", &file))?;
     Ok(())
 }
 
@@ -351,9 +353,9 @@ pub(crate) fn set_length(file: &impl AsFd, bytes: u64) -> io::Result<()> {
         .map_err(|errno| DiskError::of("set the length of", file)(errno.into()))
 }
 
-/// Sets a file's length, on the ring.
+/// Sets a file's length, without blocking.
 #[track_caller]
-pub(crate) fn set_length_in_ring(
+pub(crate) fn set_length_async(
     file: &ring::file::File,
     bytes: u64,
 ) -> impl Future<Output = io::Result<()>> {
@@ -378,9 +380,9 @@ pub(crate) fn reserve(file: &ring::file::File, range: Range<u64>) -> io::Result<
         .map_err(|errno| DiskError::of("reserve blocks for", file)(errno.into()))
 }
 
-/// Starts the writeback of a range, on the ring.
+/// Starts the writeback of a range, without blocking.
 #[track_caller]
-pub(crate) fn write_back_in_ring(
+pub(crate) fn write_back_async(
     file: &ring::file::File,
     range: Range<u64>,
 ) -> impl Future<Output = io::Result<()>> {

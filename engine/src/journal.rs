@@ -1,12 +1,15 @@
-//! The journal: one write for the small batches of all logs that a shard has in a log directory.
+//! The journal: one write, or one sync, for the small batches that all shards have for a log directory.
 //!
 //! A batch is acknowledged when the journal has it. It stays in memory as *pending*, and reaches its segment within about
 //! a second. A journal is never needed for a write: one that does not fit goes to its segment, as large ones do.
 //!
-//! - A write: `shard` chooses the journal, `append/route` decides for the log, and `writer` writes one record (`format`).
-//! - Behind the writes: `passes` moves pending bytes into the segments, so that the journal's space can be used again.
+//! - On a shard: `senders` chooses the journal, `append/route` decides for the log, and `sender` collects the entries of a turn.
+//! - Between the threads: `shared` has the queue of those entries, and `positions` says what fits.
+//! - On the journal's threads: `writer` writes all that is queued as one record (`format`). `passes` moves pending bytes
+//!   into the segments, so that the journal's space can be used again.
 //! - `attachment` ties an active segment to a journal, and has its pending bytes.
-//! - `files` creates and removes journals, `removed` lists them afterwards, and `replay` applies those that a crash has left.
+//! - `life` begins a journal when it is first needed, and ends it at a stop or a failure. `files` creates and removes it,
+//!   `marks` keeps other brokers away meanwhile, and `replay` applies the journals that a crash has left.
 //!
 //! Invariants: an entry is replayed only while its marker is in the partition's directory; a segment with a marker is only
 //! appended to; a marker is removed only when its segment has all of its entries; a journal outlives its markers.
@@ -14,15 +17,25 @@
 pub(crate) mod attachment;
 pub(crate) mod files;
 pub(crate) mod format;
+mod life;
+mod marks;
 pub(crate) mod passes;
-mod removed;
+mod positions;
 pub(crate) mod replay;
-pub(crate) mod shard;
+pub(crate) mod sender;
+mod senders;
+pub(crate) mod shared;
 pub(crate) mod writer;
 
-pub use files::{DirectoryJournals, Setting};
-pub use replay::{Loss, Replayed, may_lack_batches, replay_offline, require_journals};
-pub use shard::Journals;
+pub use files::{DirectoryJournals, Setting, configure};
+pub use life::stop;
+pub use replay::{
+    Loss, Replayed, may_lack_batches, replay_offline, require_journals, unmark_offline,
+};
+pub use senders::Senders;
+
+/// No record is larger, with its padding.
+const RECORD_BYTES_MAX: u64 = 2 << 20;
 
 /// What the entries of a journal survive. Each kind has its own journal, so that no log waits for the sync of another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +62,7 @@ impl Limits {
                 // Each segment is synced about three times for each round through the file.
                 Durability::Synced => 62 << 20,
             },
-            record_bytes_max: 2 << 20,
+            record_bytes_max: RECORD_BYTES_MAX,
         }
     }
 

@@ -200,9 +200,9 @@ impl Log {
     /// Afterwards no replay writes to any of the segments, even after a power loss.
     pub(crate) fn leave_journal(&mut self) -> io::Result<()> {
         self.journaling.detach()?;
-        match self.health.journals.are_on() {
-            true => atomic_file::sync_directory(&self.directory),
-            false => Ok(()),
+        match self.health.journals.disk() {
+            Some(_) => atomic_file::sync_directory(&self.directory),
+            None => Ok(()),
         }
     }
 

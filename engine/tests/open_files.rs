@@ -10,7 +10,7 @@ use engine::directory::LogDirectory;
 use engine::log::Log;
 use engine::{LogFlushScope, TopicPartition};
 use protocol::ids::{Offset, PartitionIndex, Uuid};
-use std::sync::mpsc;
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use append::NOW;
@@ -45,22 +45,30 @@ fn open_files_of_unflushed_segments_are_limited() {
                 .unwrap()
         })
         .collect();
-    // Blocks the low-priority thread, like a long flush of other logs.
+    // Blocks all threads for background syncs, like long flushes of other logs.
     let (release, held) = mpsc::channel::<()>();
-    let others = directory
-        .disk()
-        .offload(ring::DiskCallKind::LowPriority, move || {
-            held.recv_timeout(APPENDS_WITHIN)
-        });
+    let held = Arc::new(Mutex::new(held));
+    let others = [(); 64].map(|()| {
+        let held = held.clone();
+        let wait = move || held.lock().unwrap().recv_timeout(APPENDS_WITHIN);
+        directory
+            .disk()
+            .offload(ring::DiskCallKind::BackgroundSync, wait)
+    });
     for _ in 0..SEGMENTS {
         for log in &mut logs {
             append_record(&mut runtime, log);
         }
     }
-    release
-        .send(())
-        .expect("no append waited for the low-priority thread");
-    runtime.block_on(others).expect("the thread was released");
+    drop(release);
+    for other in others {
+        let ended = runtime.block_on(other);
+        assert_eq!(
+            ended,
+            Err(mpsc::RecvTimeoutError::Disconnected),
+            "an append has waited for those threads"
+        );
+    }
     let open = open_files();
     assert!(open <= PARTITIONS + OPEN_MAX, "{open} files");
     assert!(open > PARTITIONS, "unflushed segments stay open");

@@ -94,6 +94,7 @@ fn start_and_run(
         tracing::warn!("{warning}");
     }
     let interface = kernel_interface::choose(config.kernel_interface)?;
+    ring::start_spare_thread();
     monitor.set_kernel_interface(interface);
     if config.inline_segment_writes {
         ring::file::prefer_inline_writes();

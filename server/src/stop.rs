@@ -143,7 +143,6 @@ async fn stop_shard(shard: &Rc<Shard>) -> CloseLogsResult {
     for (checkpoint, closed) in closing.collect::<Vec<_>>() {
         stopped_logs.add(shard, checkpoint, closed.await);
     }
-    shard.log_writer.journals.stop().await;
     stopped_logs
 }
 
@@ -194,6 +193,7 @@ pub async fn stop_node(
         disk.offload(DiskCallKind::Slow, || ()).await;
     }
     let marked = ring::offload_concurrent(move || {
+        directories.stop_journals();
         directories.write_checkpoints(&stopped_logs.checkpoints)?;
         if stopped_logs.failed > 0 || hides_loss {
             return Ok(());

@@ -1,6 +1,7 @@
 //! Shows: what a journal has acknowledged survives kills, power losses and full disks, and no other broker starts without it.
 
 mod coordinators;
+mod shards;
 
 use std::fs;
 use std::path::Path;
@@ -35,6 +36,83 @@ fn a_power_loss_costs_only_records_without_a_flush() {
 #[test]
 fn kafka_starts_only_after_the_replay() {
     assert_refused_until_replay(setup().for_kafka_3(), Target::Kafka);
+}
+
+#[test]
+fn a_journal_keeps_kafka_from_the_other_directories_too() {
+    let mut node = Node::start_with(setup().for_kafka_3());
+    node.create_topic("first", PARTITIONS);
+    assert!(node.stop().success());
+    // The new directory has fewer partitions, and so gets all new ones.
+    let (first, second) = (
+        node.log_directory(),
+        node.log_directory().with_file_name("second"),
+    );
+    let both = format!("{},{}", first.display(), second.display());
+    node.start_again_with("log.dirs", &both);
+    node.create_topic(TOPIC, PARTITIONS);
+    let load = Load::start(&node, &second);
+    node.kill();
+    let acknowledged = load.stop();
+    assert!(journal_files(&first).is_empty());
+    node.select(Target::Kafka);
+    node.try_start_again().expect_err("Kafka refuses the node");
+    chiplog(&["segments", "replay", &both]).succeeded();
+    node.start_again();
+    assert_eq!(acknowledged.count_lost(&node), 0);
+}
+
+#[test]
+fn a_replay_reads_its_journal_in_parts() {
+    let mut node = start(setup(), SYNCED);
+    let without_replay = node.peak_bytes();
+    let load = Load::start(&node, &node.log_directory());
+    node.kill();
+    load.stop();
+    node.start_again();
+    node.wait_for_line(&["bytes of batches"]);
+    let more = node.peak_bytes().saturating_sub(without_replay);
+    assert!(
+        more < 24 << 20,
+        "a journal of 64 MiB has taken {more} bytes"
+    );
+}
+
+#[test]
+fn an_overlay_of_two_file_systems_gets_a_journal() {
+    if !rustix::process::geteuid().is_root() {
+        return test_support::skip("mounting an overlay needs root");
+    }
+    let mount = "mkdir lower upper work && mount -t tmpfs none lower && \
+                 mount -t overlay -o lowerdir=lower,upperdir=upper,workdir=work,xino=off none data && exec \"$@\"";
+    let node = start(
+        setup().through(&["unshare", "--mount", "sh", "-c", mount, "sh"]),
+        &[],
+    );
+    let upper = node.log_directory().with_file_name("upper");
+    assert_eq!(Load::start(&node, &upper).stop().count_lost(&node), 0);
+}
+
+#[test]
+fn a_synced_write_that_waits_for_the_device_delays_no_other_topic() {
+    const WAITING: &str = "waiting";
+    let Some(mut device) = LoopDisk::mount_of("ext4", 2 * DISK_BYTES) else {
+        return;
+    };
+    // The journal of ext4 would make all writes wait sooner or later.
+    let disk = device.mount_inner("ext2", DISK_BYTES).unwrap();
+    let node = start(on(&disk).set("num.shards", "1"), &[]);
+    node.create_topic_with(WAITING, PARTITIONS, &SYNCED[1..]);
+    let waiting = Load::start_on(WAITING, &node, &disk.log_directory());
+    let running = Load::start(&node, &disk.log_directory());
+    for _ in 0..10 {
+        waiting.wait_for_requests(3);
+        let _stalled = device.freeze();
+        running.wait_for_requests(5);
+    }
+    for acknowledged in [waiting, running].map(Load::stop) {
+        assert_eq!(acknowledged.count_lost(&node), 0);
+    }
 }
 
 #[test]

@@ -59,6 +59,16 @@ fn a_node_runs_with_the_system_calls_of_linux_4_18() {
 }
 
 #[test]
+fn a_shard_that_gets_no_ring_uses_epoll() {
+    let setup = Setup::new().set("chiplog.io", "auto").of(Target::Chiplog);
+    let node = Node::start_with(setup.inside(Sandbox::with_little_locked_memory()));
+    node.create_topic("ships", 1);
+    let produced = produce_to(&mut node.connect(), "ships", &batch(&[b"ship"]));
+    assert_eq!(produced.unwrap(), (0, 0));
+    node.wait_for_line(&["WARN io=epoll", "ulimit -l", "shard-0"]);
+}
+
+#[test]
 fn an_empty_read_that_must_not_wait_is_not_the_end_of_a_file() {
     let setup = Setup::new().set("chiplog.io", "epoll").of(Target::Chiplog);
     let node = Node::start_with(setup.inside(Sandbox::with_empty_reads()));

@@ -5,7 +5,7 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use tempfile::TempDir;
@@ -43,7 +43,16 @@ impl LoopDisk {
 
     /// The same with a type and a size. The image takes only the space that is written.
     pub fn mount_of(file_system: &str, bytes: u64) -> Option<LoopDisk> {
-        let directory = TempDir::new().expect("a temporary directory can be made");
+        LoopDisk::mount_in(&std::env::temp_dir(), file_system, bytes)
+    }
+
+    /// Another file system, whose device makes no write while this one is frozen. Drop it first.
+    pub fn mount_inner(&self, file_system: &str, bytes: u64) -> Option<LoopDisk> {
+        LoopDisk::mount_in(&self.directory.path().join("disk"), file_system, bytes)
+    }
+
+    fn mount_in(parent: &Path, file_system: &str, bytes: u64) -> Option<LoopDisk> {
+        let directory = TempDir::new_in(parent).expect("a temporary directory can be made");
         let mut command = Command::new("sh");
         command.args(["-c", SCRIPT, "sh"]).arg(directory.path());
         command.args([file_system, &bytes.to_string()]);

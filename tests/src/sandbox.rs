@@ -40,6 +40,15 @@ impl Sandbox {
         }
     }
 
+    /// Rejects all rings but the smallest with ENOMEM, as Linux 6.14 does under a low limit on locked memory.
+    pub fn with_little_locked_memory() -> Sandbox {
+        let rule = r#"{"syscall": "io_uring_setup", "args": [{"index": 0, "type": "dword", "op": "gt", "val": 8}]}"#;
+        let compiled = compile_rules(ALLOW, &rejection(Errno::NOMEM), rule);
+        Sandbox {
+            filters: vec![compiled.expect("the filter can be compiled")],
+        }
+    }
+
     /// Rejects changes of the CPU affinity with EPERM.
     pub fn without_affinity() -> Sandbox {
         Sandbox {
@@ -108,9 +117,12 @@ fn compile(others: &str, named: &str, calls: &[&str]) -> Result<BpfProgram, secc
         .iter()
         .map(|call| format!(r#"{{"syscall": "{call}"}}"#))
         .collect();
+    compile_rules(others, named, &rules.join(","))
+}
+
+fn compile_rules(others: &str, named: &str, rules: &str) -> Result<BpfProgram, seccompiler::Error> {
     let text = format!(
-        r#"{{"all": {{"mismatch_action": {others}, "match_action": {named}, "filter": [{}]}}}}"#,
-        rules.join(",")
+        r#"{{"all": {{"mismatch_action": {others}, "match_action": {named}, "filter": [{rules}]}}}}"#
     );
     let architecture = std::env::consts::ARCH.try_into()?;
     let mut filters = compile_from_json(text.as_bytes(), architecture)?;

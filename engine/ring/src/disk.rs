@@ -4,11 +4,13 @@
 //! Must not know log directories; those on one file system share a [`MountedFileSystem`]. Shared by all threads.
 
 use crate::executor::with_core_if_any;
-use crate::offload::BlockingCallThreadPool;
+use crate::file_system::overlay_id;
+use crate::offload::{self, BlockingCallThreadPool};
 use crate::pending_writes::{FileSystemPendingWrites, ThreadPendingWriteCounters};
 use std::cell::Cell;
 use std::fmt;
-use std::os::unix::fs::MetadataExt;
+use std::fs::File;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -21,8 +23,10 @@ pub enum DiskCallKind {
     Change,
     /// Calls that include a sync and that requests may wait for. In order.
     Slow,
-    /// Calls that no request waits for, which may take seconds. In order.
-    LowPriority,
+    /// Syncs that no request waits for, which may take seconds. In any order.
+    BackgroundSync,
+    /// Removals of large files, which may take seconds. In any order.
+    Removal,
     /// Searches in indexes. In order.
     Lookup,
     /// Searches by time, which may decompress whole segments. In any order.
@@ -41,19 +45,21 @@ pub enum DiskCallKind {
     Truncation,
 }
 
-/// Name and maximum number of the threads for each [`DiskCallKind`], in the order of its variants.
-const THREADS: [(&str, usize); 11] = [
-    ("file-changes", 1),
-    ("slow-calls", 1),
-    ("unhurried-calls", 1),
-    ("index-lookups", 1),
-    ("time-searches", 2),
-    ("file-reads", 16),
-    ("read-ahead", 4),
-    ("file-writes", 16),
-    ("file-syncs", 16),
-    ("file-closes", 4),
-    ("truncations", 1),
+/// The threads for each [`DiskCallKind`], in the order of its variants: their name, their limit on a small machine,
+/// and their limit for each 64 cores of a larger one.
+const THREADS: [(&str, usize, usize); 12] = [
+    ("file-changes", 1, 0),
+    ("slow-calls", 1, 0),
+    ("segment-syncs", 2, 8),
+    ("file-removals", 1, 4),
+    ("index-lookups", 1, 0),
+    ("time-searches", 2, 8),
+    ("file-reads", 16, 64),
+    ("read-ahead", 4, 16),
+    ("file-writes", 16, 64),
+    ("file-syncs", 32, 64),
+    ("file-closes", 4, 8),
+    ("truncations", 1, 0),
 ];
 
 /// The pace of removals. Freeing pages and discarding blocks takes a CPU and the device for a part of that time.
@@ -64,7 +70,7 @@ const REMOVED_BYTES_PER_S: f64 = 256e6;
 pub struct MountedFileSystem(&'static FileSystemThreadsAndWriteState);
 
 struct FileSystemThreadsAndWriteState {
-    /// `st_dev` of its files.
+    /// `st_dev` of its files, or the id of an overlay, whose files and directories may differ in that.
     device: u64,
     helpers: [BlockingCallThreadPool; THREADS.len()],
     created: Instant,
@@ -93,8 +99,21 @@ impl MountedFileSystem {
     /// The file system of a path, or of its closest parent that exists. Blocking.
     pub fn holding(path: &Path) -> Self {
         let mut parents = path.ancestors().chain([Path::new(".")]);
-        let found = parents.find_map(|path| path.metadata().ok());
-        Self::of_device(found.map_or(0, |found| found.dev()))
+        let Some((path, found)) = parents.find_map(|path| Some((path, path.metadata().ok()?)))
+        else {
+            return Self::of_device(0);
+        };
+        let opened = File::options()
+            .read(true)
+            .custom_flags(libc::O_PATH)
+            .open(path);
+        let overlay = opened.ok().and_then(|it| overlay_id(&it));
+        Self::of_device(overlay.unwrap_or(found.dev()))
+    }
+
+    pub(crate) fn of_file(file: &File) -> Self {
+        let device = || file.metadata().map_or(0, |found| found.dev());
+        Self::of_device(overlay_id(file).unwrap_or_else(device))
     }
 
     pub(crate) fn of_device(device: u64) -> Self {
@@ -102,10 +121,12 @@ impl MountedFileSystem {
         if let Some(known) = disks.iter().find(|disk| disk.0.device == device) {
             return *known;
         }
+        let cores = offload::cores();
         let disk = Self(Box::leak(Box::new(FileSystemThreadsAndWriteState {
             device,
-            helpers: THREADS
-                .map(|(name, threads_max)| BlockingCallThreadPool::new(name, threads_max)),
+            helpers: THREADS.map(|(name, least, of_64_cores)| {
+                BlockingCallThreadPool::new(name, least.max(of_64_cores * cores / 64))
+            }),
             created: Instant::now(),
             next_removal: Mutex::new(Instant::now()),
             writes: FileSystemPendingWrites::new(),

@@ -253,3 +253,33 @@ impl Drop for IoOperationFuture {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::file::{File, RingOrInlineWriteMode};
+    use crate::{Runtime, RuntimeOptions, timer};
+    use bytes::Bytes;
+
+    #[test]
+    fn all_writes_of_a_chain_that_the_kernel_rejects_end() {
+        let file = File::from_std(tempfile::tempfile().unwrap());
+        let file = file.with_write_path(RingOrInlineWriteMode::Ring);
+        let mut runtime = Runtime::new(RuntimeOptions::default()).unwrap();
+        runtime.block_on(async {
+            let pieces = [Bytes::from_static(b"valid")];
+            let valid = file.clone().write_vectored_all_at(pieces, 0);
+            let too_many_vectors = Syscall::Write {
+                vectors: std::ptr::null(),
+                count: 2000,
+                position: 0,
+            };
+            let invalid =
+                IoOperationFuture::on_descriptor(too_many_vectors, file.descriptor.clone());
+            let both = async { (valid.await, invalid.await.result()) };
+            let (valid, invalid) = timer::timeout(Duration::from_secs(30), both).await.unwrap();
+            assert!(valid.is_ok() && invalid.is_err(), "{valid:?}, {invalid:?}");
+        });
+        assert_eq!(file.len().unwrap(), 5);
+    }
+}

@@ -91,10 +91,17 @@ impl Runtime {
 
     fn in_mode(options: RuntimeOptions, best: UringTaskWorkMode) -> Result<Self, UringSetupError> {
         let notifier = RuntimeNotifier::acquire()?;
+        let uring = || IoDriver::uring(options.entries, best, notifier.eventfd());
         let driver = match options.interface {
-            KernelIoInterfaceKind::IoUring => {
-                IoDriver::uring(options.entries, best, notifier.eventfd())
-            }
+            KernelIoInterfaceKind::IoUring => uring(),
+            KernelIoInterfaceKind::IoUringWithinLimits => match uring() {
+                Err(limit @ UringSetupError::Limit { .. }) => {
+                    let thread = std::thread::current();
+                    tracing::warn!(thread = thread.name(), "io=epoll, because {limit}");
+                    IoDriver::epoll(notifier.eventfd())
+                }
+                driver => driver,
+            },
             KernelIoInterfaceKind::Epoll => IoDriver::epoll(notifier.eventfd()),
         };
         let driver = match driver {

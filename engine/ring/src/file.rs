@@ -1,5 +1,5 @@
-//! Files: positioned reads, allocation and syncs on the calling thread's ring. Writes are in
-//! `write`.
+//! Files: positioned reads and syncs that do not block the calling thread. Those that may wait for the device run on the
+//! threads of its file system, which all runtimes share. Writes are in `write`.
 //!
 //! Must not know segments or partitions. A [`File`] is shared, may be used on any thread with a
 //! runtime, and has no position. The caller should have at most one write in flight per file: more
@@ -8,15 +8,12 @@
 use crate::buffer::PooledBuffer;
 use crate::descriptor::SharedFd;
 use crate::disk::{DiskCallKind, MountedFileSystem};
-use crate::driver::{IoOperationFuture, Syscall};
 use crate::file_system;
-use crate::in_flight::IoOperationResources;
 use crate::page_cache;
 use crate::read_ahead::{READ_BYTES_MIN, Readers};
 use std::io;
 use std::ops::Range;
-use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::MetadataExt;
+use std::os::fd::{AsFd, BorrowedFd, RawFd};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -26,11 +23,10 @@ pub use crate::write::FileWrite;
 /// The flag for opening a file whose writes include an `fdatasync`. That of rustix is `O_SYNC`, which also syncs its times.
 pub const O_DSYNC: i32 = libc::O_DSYNC;
 
-/// Bytes per read in [`File::load_into_cache`], and number of concurrent reads.
+/// Bytes per read in [`File::load_into_cache`].
 const LOAD_BYTES: u64 = 256 << 10;
-const LOADS_MAX: usize = 4;
 
-/// An open file whose reads, writes and syncs run on the calling thread's ring.
+/// An open file whose reads, writes and syncs do not block the calling thread.
 #[derive(Clone, Debug)]
 pub struct File {
     pub(crate) descriptor: SharedFd,
@@ -48,19 +44,10 @@ pub(crate) struct CacheState {
     readers: Mutex<Readers>,
 }
 
-/// What [`File::fallocate`] does with the file's length.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FallocateMode {
-    /// The range becomes part of the file, filled with zeroes.
-    Extend,
-    /// The length does not change; blocks are reserved for later writes.
-    KeepSize,
-}
-
 impl File {
     /// Converts a file of the standard library. Blocking, like opening it.
     pub fn from_std(file: std::fs::File) -> Self {
-        let disk = MountedFileSystem::of_device(file.metadata().map_or(0, |found| found.dev()));
+        let disk = MountedFileSystem::of_file(&file);
         let descriptor = SharedFd::on_disk(file.into(), disk);
         keep_access_time(&descriptor);
         let access = file_system::of(&descriptor);
@@ -78,7 +65,7 @@ impl File {
         self.descriptor.disk().expect("a file has a disk")
     }
 
-    /// Whether its file system is known to suit blocks of [`FallocateMode::KeepSize`], and to free the unused ones
+    /// Whether its file system is known to suit blocks that are reserved beyond its end, and to free the unused ones
     /// when the file is truncated.
     pub fn gains_by_reserving(&self) -> bool {
         self.gains_by_reserving
@@ -90,17 +77,6 @@ impl File {
         self
     }
 
-    /// Reads once into the spare capacity of `buffer`, and returns the number of appended bytes: 0
-    /// at the end of the file.
-    pub async fn read_at(
-        &self,
-        buffer: PooledBuffer,
-        position: u64,
-    ) -> (io::Result<usize>, PooledBuffer) {
-        let len = buffer.spare_bytes();
-        self.read_some(buffer, len, position).await
-    }
-
     /// Appends exactly `len` bytes to `buffer`, which grows if necessary. `UnexpectedEof` if the
     /// file ends before.
     pub async fn read_exact_at(
@@ -110,49 +86,30 @@ impl File {
         position: u64,
     ) -> (io::Result<()>, PooledBuffer) {
         buffer.reserve(len);
-        let mut done = 0;
-        while done < len {
-            let read;
-            (read, buffer) = self
-                .read_some(buffer, len - done, position + done as u64)
-                .await;
-            match read {
-                Ok(0) => return (Err(io::ErrorKind::UnexpectedEof.into()), buffer),
-                Ok(bytes) => done += bytes,
-                Err(error) => return (Err(error), buffer),
-            }
+        let into = &mut buffer.spare_mut()[..len];
+        // The read below reports an error.
+        let mut done = self.try_read_at(into, position).ok().flatten().unwrap_or(0);
+        buffer.advance(done);
+        if done == len {
+            return (Ok(()), buffer);
         }
-        (Ok(()), buffer)
-    }
-
-    async fn read_some(
-        &self,
-        buffer: PooledBuffer,
-        len: usize,
-        position: u64,
-    ) -> (io::Result<usize>, PooledBuffer) {
-        let done = self.start_read(buffer, len, position).await;
-        let read = done.result();
-        let IoOperationResources::Buffer(_, mut buffer) = done.held else {
-            unreachable!("a read holds a buffer")
+        let descriptor = self.descriptor.clone();
+        let read_rest = move || {
+            while done < len {
+                let into = &mut buffer.spare_mut()[..len - done];
+                match page_cache::read(&descriptor, into, position + done as u64, 0) {
+                    Ok(0) => return (Err(io::ErrorKind::UnexpectedEof.into()), buffer),
+                    Ok(bytes) => {
+                        buffer.advance(bytes);
+                        done += bytes;
+                    }
+                    Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                    Err(error) => return (Err(error), buffer),
+                }
+            }
+            (Ok(()), buffer)
         };
-        let read = read.map(|bytes| {
-            buffer.advance(bytes as usize);
-            bytes as usize
-        });
-        (read, buffer)
-    }
-
-    fn start_read(&self, mut buffer: PooledBuffer, len: usize, position: u64) -> IoOperationFuture {
-        let (into, spare) = buffer.spare_pointer();
-        let read = Syscall::Read {
-            into,
-            len: spare.min(u32::try_from(len).unwrap_or(u32::MAX)),
-            position,
-        };
-        let held = IoOperationResources::Buffer(self.descriptor.clone(), buffer);
-        // SAFETY: the spare capacity is on the heap behind the buffer that is held.
-        unsafe { IoOperationFuture::start(read, held) }
+        self.disk().offload(DiskCallKind::Read, read_rest).await
     }
 
     /// Reads from the page cache without blocking. `None` if the data is not cached, and perhaps if
@@ -197,7 +154,7 @@ impl File {
         Ok(is_cached)
     }
 
-    /// Runs a blocking `call` that truncates the file. Meanwhile runtimes leave all reads to workers: even one of
+    /// Runs a blocking `call` that truncates the file. Meanwhile runtimes leave all reads to helper threads: even one of
     /// cached pages may start readahead, which waits for the truncation, and that may wait for the device.
     pub fn truncate_with<T>(&self, call: impl FnOnce() -> T) -> T {
         self.descriptor.truncate_with(call)
@@ -245,58 +202,40 @@ impl File {
 
     /// Loads the range into the page cache without blocking the thread.
     pub async fn load_into_cache(&self, position: u64, len: u64) -> io::Result<()> {
-        let end = position + len;
-        let mut at = position;
-        while at < end {
-            let mut reads = Vec::with_capacity(LOADS_MAX);
-            while at < end && reads.len() < LOADS_MAX {
-                let bytes = LOAD_BYTES.min(end - at);
-                let buffer = PooledBuffer::with_capacity(bytes as usize);
-                reads.push(self.start_read(buffer, bytes as usize, at));
-                at += bytes;
+        let descriptor = self.descriptor.clone();
+        let load = move || {
+            let mut unused = vec![0; LOAD_BYTES.min(len) as usize];
+            for at in (position..position + len).step_by(LOAD_BYTES as usize) {
+                let bytes = LOAD_BYTES.min(position + len - at) as usize;
+                page_cache::read(&descriptor, &mut unused[..bytes], at, 0)?;
             }
-            for read in reads {
-                read.await.result()?;
-            }
-        }
-        Ok(())
+            Ok(())
+        };
+        self.disk().offload(DiskCallKind::Read, load).await
     }
 
     /// Makes the contents durable, and the metadata needed to read them.
     pub async fn fdatasync(&self) -> io::Result<()> {
-        self.run(Syscall::SyncData).await
-    }
-
-    /// Reserves blocks for the range.
-    pub async fn fallocate(&self, mode: FallocateMode, offset: u64, len: u64) -> io::Result<()> {
-        let mode = match mode {
-            FallocateMode::Extend => 0,
-            FallocateMode::KeepSize => libc::FALLOC_FL_KEEP_SIZE,
-        };
-        self.run(Syscall::Allocate { mode, offset, len }).await
+        // SAFETY: the call takes no pointers.
+        let sync = |file| unsafe { libc::fdatasync(file) };
+        self.call(DiskCallKind::Sync, sync).await
     }
 
     /// Starts the writeback of the range, so that dirty pages do not accumulate. Does not make it
     /// durable.
     pub async fn sync_range(&self, offset: u64, len: u32) -> io::Result<()> {
-        self.run(Syscall::WriteBack { offset, len }).await
+        let (offset, flags) = (position_for_call(offset)?, libc::SYNC_FILE_RANGE_WRITE);
+        // SAFETY: the call takes no pointers.
+        let start = move |file| unsafe { libc::sync_file_range(file, offset, len.into(), flags) };
+        self.call(DiskCallKind::Sync, start).await
     }
 
     /// Sets the length.
     pub async fn truncate(&self, len: u64) -> io::Result<()> {
-        let descriptor = self.descriptor.clone();
-        self.disk()
-            .offload(DiskCallKind::Write, move || {
-                let len = position_for_call(len)?;
-                // SAFETY: ftruncate takes no pointers, and the descriptor is held.
-                let rc = unsafe { libc::ftruncate(descriptor.raw(), len) };
-                if rc == 0 {
-                    Ok(())
-                } else {
-                    Err(io::Error::last_os_error())
-                }
-            })
-            .await
+        let len = position_for_call(len)?;
+        // SAFETY: the call takes no pointers.
+        let truncate = move |file| unsafe { libc::ftruncate(file, len) };
+        self.call(DiskCallKind::Write, truncate).await
     }
 
     /// The file's length. Does not block, since the inode is in memory.
@@ -322,11 +261,18 @@ impl File {
         Ok(self.descriptor.owned().try_clone()?.into())
     }
 
-    async fn run(&self, call: Syscall) -> io::Result<()> {
-        IoOperationFuture::on_descriptor(call, self.descriptor.clone())
-            .await
-            .result()
-            .map(drop)
+    /// Makes a system call that returns 0 or -1 on a helper thread, which holds the descriptor meanwhile.
+    async fn call(
+        &self,
+        kind: DiskCallKind,
+        call: impl FnOnce(RawFd) -> libc::c_int + Send + 'static,
+    ) -> io::Result<()> {
+        let descriptor = self.descriptor.clone();
+        let call = move || match call(descriptor.raw()) {
+            0 => Ok(()),
+            _ => Err(io::Error::last_os_error()),
+        };
+        self.disk().offload(kind, call).await
     }
 }
 

@@ -15,7 +15,6 @@ use std::fs::File;
 use std::hint::black_box;
 use std::io;
 use std::mem::ManuallyDrop;
-use std::os::unix::fs::MetadataExt;
 use std::ptr;
 use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering, compiler_fence};
@@ -47,7 +46,7 @@ impl MappedFile {
         // bytes are valid. The handler covers a truncation.
         let pages = unsafe { MmapOptions::new().len(len).map_copy_read_only(file)? };
         let map = Self {
-            disk: MountedFileSystem::of_device(file.metadata()?.dev()),
+            disk: MountedFileSystem::of_file(file),
             pages: ManuallyDrop::new(pages),
             broken: AtomicBool::new(false),
         };

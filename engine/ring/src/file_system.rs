@@ -3,6 +3,7 @@
 //! docs/log_directories.md has the command that compares the two paths in a node.
 
 use crate::descriptor::SharedFd;
+use std::os::fd::{AsRawFd, RawFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// How a buffered write is issued.
@@ -35,6 +36,8 @@ enum InlineFileWritePolicy {
     OnRequest,
     Never,
 }
+
+const OVERLAY_MAGIC: i64 = 0x794c_7630;
 
 static PREFERS_INLINE: AtomicBool = AtomicBool::new(false);
 
@@ -95,19 +98,7 @@ pub(crate) struct FileSystemIoStrategy {
 
 /// The access to the file system that contains `descriptor`.
 pub(crate) fn of(descriptor: &SharedFd) -> FileSystemIoStrategy {
-    // SAFETY: statfs is plain data for which zeroes are valid.
-    let mut stat: libc::statfs = unsafe { std::mem::zeroed() };
-    // SAFETY: `stat` is valid for writes of its size, and the descriptor is open.
-    let rc = unsafe { libc::fstatfs(descriptor.raw(), &mut stat) };
-    #[allow(
-        clippy::unnecessary_cast,
-        reason = "the field's type differs between architectures"
-    )]
-    let row = if rc == 0 {
-        row(stat.f_type as i64)
-    } else {
-        &UNKNOWN
-    };
+    let row = magic_of(descriptor.raw()).map_or(&UNKNOWN, row);
     let write_path = match row.inline {
         InlineFileWritePolicy::Always => RingOrInlineWriteMode::Inline,
         InlineFileWritePolicy::OnRequest if PREFERS_INLINE.load(Ordering::Relaxed) => {
@@ -122,6 +113,26 @@ pub(crate) fn of(descriptor: &SharedFd) -> FileSystemIoStrategy {
         reads_lock: row.reads_lock,
         gains_by_reserving: row.gains_by_reserving,
     }
+}
+
+/// The id of the overlay that contains the file, which differs from all numbers of devices.
+pub(crate) fn overlay_id(file: &impl AsRawFd) -> Option<u64> {
+    magic_of(file.as_raw_fd()).filter(|it| *it == OVERLAY_MAGIC)?;
+    // SAFETY: statvfs is plain data for which zeroes are valid.
+    let mut stat: libc::statvfs = unsafe { std::mem::zeroed() };
+    // SAFETY: `stat` is valid for writes of its size, and the descriptor is open.
+    (unsafe { libc::fstatvfs(file.as_raw_fd(), &mut stat) } == 0).then_some(stat.f_fsid | 1 << 63)
+}
+
+#[allow(
+    clippy::unnecessary_cast,
+    reason = "the field's type differs between architectures"
+)]
+fn magic_of(descriptor: RawFd) -> Option<i64> {
+    // SAFETY: statfs is plain data for which zeroes are valid.
+    let mut stat: libc::statfs = unsafe { std::mem::zeroed() };
+    // SAFETY: `stat` is valid for writes of its size, and the descriptor is open.
+    (unsafe { libc::fstatfs(descriptor, &mut stat) } == 0).then_some(stat.f_type as i64)
 }
 
 #[cfg(test)]

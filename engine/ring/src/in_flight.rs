@@ -15,9 +15,9 @@ use std::task::Waker;
 /// The memory of an operation. Everything that the kernel accesses is on the heap, so that moving a
 /// `IoOperationResources` does not move it.
 pub(crate) enum IoOperationResources {
-    /// Operations without memory: fsync, fallocate, poll.
+    /// Poll, which has no memory.
     Descriptor(SharedFd),
-    /// Receive and read.
+    /// Receive.
     Buffer(SharedFd, PooledBuffer),
     /// Vectored send and write.
     Gather(SharedFd, Box<VectoredBuffers>),

@@ -8,6 +8,8 @@ use std::sync::OnceLock;
 pub enum KernelIoInterfaceKind {
     /// One io_uring per thread.
     IoUring,
+    /// The same, and epoll for a thread that a limit leaves no ring. Since Linux 6.14 rings count as locked memory.
+    IoUringWithinLimits,
     /// epoll for sockets, and helper threads for calls that may wait for a disk. For kernels and
     /// sandboxes without io_uring; needs more system calls.
     Epoll,
@@ -41,7 +43,7 @@ impl Default for KernelIoInterfaceKind {
             Ok("io_uring") => Self::IoUring,
             Ok("epoll") => Self::Epoll,
             Ok(other) => panic!("{VARIABLE}={other}: it must be io_uring or epoll"),
-            Err(_) if Self::probe_io_uring().is_ok() => Self::IoUring,
+            Err(_) if Self::probe_io_uring().is_ok() => Self::IoUringWithinLimits,
             Err(_) => Self::Epoll,
         })
     }

@@ -63,8 +63,8 @@ pub use executor::{
 pub use file_map::MappedFile;
 pub use io_interface::KernelIoInterfaceKind;
 pub use offload::{
-    COMPUTING_THREADS_MAX, LowPriorityThreadPool, compute, offload, offload_concurrent,
-    offload_remote,
+    LowPriorityThreadPool, block_on, compute, offload, offload_concurrent, offload_remote,
+    start_spare_thread,
 };
 pub use page_cache::write_back_and_evict;
 pub use priority::{set_background_policy, set_idle_policy};

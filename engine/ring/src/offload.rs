@@ -12,12 +12,10 @@ use crate::priority;
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard};
-use std::task::{Poll, Waker};
+use std::pin::pin;
+use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, Once};
+use std::task::{Context, Poll, Wake, Waker};
 use std::thread;
-
-/// Maximum number of concurrent computations, which also limits their memory.
-pub const COMPUTING_THREADS_MAX: usize = 4;
 
 /// Maximum number of concurrent calls of [`offload_concurrent`].
 const CONCURRENT_THREADS: usize = 16;
@@ -33,10 +31,11 @@ static CONCURRENT: LazyLock<BlockingCallThreadPool> =
     LazyLock::new(|| BlockingCallThreadPool::new("unordered-calls", CONCURRENT_THREADS));
 static LOOKUPS: LazyLock<BlockingCallThreadPool> =
     LazyLock::new(|| BlockingCallThreadPool::new("name-lookups", LOOKUP_THREADS));
-static COMPUTING: LazyLock<BlockingCallThreadPool> = LazyLock::new(|| {
-    let threads = affinity::shared_cores().map_or(1, |cores| cores.len() / 2);
-    BlockingCallThreadPool::new("computing", threads.clamp(1, COMPUTING_THREADS_MAX))
-});
+static COMPUTING: LazyLock<BlockingCallThreadPool> =
+    LazyLock::new(|| BlockingCallThreadPool::new("computing", (cores() / 2).max(1)));
+/// Works for the pools that have no thread and cannot start one.
+static SPARE: LazyLock<BlockingCallThreadPool> =
+    LazyLock::new(|| BlockingCallThreadPool::new("spare-helper", 1));
 
 /// Threads of low priority for one kind of background work. They end when this is dropped
 /// and their calls are finished.
@@ -113,6 +112,34 @@ pub fn compute<T: Send + 'static>(
     COMPUTING.run(call)
 }
 
+/// Waits for a future on a thread without a runtime.
+pub fn block_on<T>(future: impl Future<Output = T>) -> T {
+    struct Unpark(thread::Thread);
+    impl Wake for Unpark {
+        fn wake(self: Arc<Self>) {
+            self.0.unpark();
+        }
+    }
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    let mut future = pin!(future);
+    loop {
+        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            Poll::Ready(output) => return output,
+            Poll::Pending => thread::park(),
+        }
+    }
+}
+
+/// Starts a thread that helps out once the process may start no more.
+pub fn start_spare_thread() {
+    SPARE.start(Box::new(|| {}));
+}
+
+/// The number of cores, from which the pools take their limits.
+pub(crate) fn cores() -> usize {
+    affinity::shared_cores().map_or(1, |cores| cores.len())
+}
+
 impl LowPriorityThreadPool {
     /// Starts `threads` threads.
     ///
@@ -165,14 +192,18 @@ impl BlockingCallThreadPool {
     /// Queues a job.
     ///
     /// # Panics
-    /// If there is no thread, and none can be started.
+    /// If no thread can be started, and there is no [spare one](start_spare_thread).
     pub(crate) fn start(&self, job: BlockingJob) {
         let mut state = self.queue.lock();
         state.jobs.push_back(job);
         if state.jobs.len() > state.idle_threads && state.threads < self.threads_max {
             match self.add_thread() {
                 Ok(()) => state.threads += 1,
-                Err(error) => assert!(state.threads > 0, "cannot start a thread: {error}"),
+                Err(_) if state.threads > 0 => {}
+                Err(error) => {
+                    state.threads += 1;
+                    self.use_spare_thread(&error);
+                }
             }
         }
         let has_idle_thread = state.idle_threads > 0;
@@ -180,6 +211,22 @@ impl BlockingCallThreadPool {
         if has_idle_thread {
             self.queue.changed.notify_one();
         }
+    }
+
+    /// It counts as a thread of this pool until the queue is empty.
+    fn use_spare_thread(&self, error: &std::io::Error) {
+        static LINE: Once = Once::new();
+        assert!(
+            !std::ptr::eq(self, &*SPARE),
+            "cannot start a thread: {error}"
+        );
+        let (queue, error) = (self.queue.clone(), error.to_string());
+        SPARE.start(Box::new(move || {
+            LINE.call_once(|| tracing::warn!(%error, "cannot start a thread, so calls to the disks wait for each other; raise the limit on processes (ulimit -u, TasksMax)"));
+            while let Some(job) = queue.next_or_leave() {
+                job();
+            }
+        }));
     }
 
     fn add_thread(&self) -> std::io::Result<()> {
@@ -247,6 +294,13 @@ impl BlockingCallQueue {
             state = self.changed.wait(state).expect("lock poisoned");
         }
         state.idle_threads -= 1;
+        state.jobs.pop_front()
+    }
+
+    /// Like `next`, for a thread that does not wait for a job.
+    fn next_or_leave(&self) -> Option<BlockingJob> {
+        let mut state = self.lock();
+        state.threads -= usize::from(state.jobs.is_empty());
         state.jobs.pop_front()
     }
 

@@ -200,7 +200,7 @@ pub(crate) fn read_without_waiting(
     }
 }
 
-fn read(
+pub(crate) fn read(
     descriptor: &SharedFd,
     into: &mut [u8],
     position: u64,

@@ -101,17 +101,14 @@ impl UringTaskWorkMode {
 }
 
 /// The operations that `ring` uses; each has been in every kernel since 5.6.
-const OPERATIONS: [(u8, &str); 12] = [
+const OPERATIONS: [(u8, &str); 9] = [
     (opcode::Accept::CODE, "IORING_OP_ACCEPT"),
     (opcode::AsyncCancel::CODE, "IORING_OP_ASYNC_CANCEL"),
     (opcode::Connect::CODE, "IORING_OP_CONNECT"),
-    (opcode::Fallocate::CODE, "IORING_OP_FALLOCATE"),
-    (opcode::Fsync::CODE, "IORING_OP_FSYNC"),
     (opcode::Nop::CODE, "IORING_OP_NOP"),
     (opcode::PollAdd::CODE, "IORING_OP_POLL_ADD"),
     (opcode::Read::CODE, "IORING_OP_READ"),
     (opcode::Recv::CODE, "IORING_OP_RECV"),
-    (opcode::SyncFileRange::CODE, "IORING_OP_SYNC_FILE_RANGE"),
     (opcode::Write::CODE, "IORING_OP_WRITE"),
     (opcode::Writev::CODE, "IORING_OP_WRITEV"),
 ];
@@ -266,15 +263,15 @@ mod tests {
 
     #[test]
     fn missing_operations_are_named() {
-        let lacking = missing_operations(|code| code != opcode::SyncFileRange::CODE);
-        assert_eq!(lacking, ["IORING_OP_SYNC_FILE_RANGE"]);
+        let lacking = missing_operations(|code| code != opcode::Writev::CODE);
+        assert_eq!(lacking, ["IORING_OP_WRITEV"]);
         let error = UringSetupError::TooOld {
             release: "5.4.0".into(),
             missing: lacking,
         };
         assert_eq!(
             error.to_string(),
-            "io_uring of kernel 5.4.0 lacks IORING_OP_SYNC_FILE_RANGE: run on Linux 5.15 or newer"
+            "io_uring of kernel 5.4.0 lacks IORING_OP_WRITEV: run on Linux 5.15 or newer"
         );
     }
 

@@ -36,6 +36,7 @@ pub struct FileWrite {
     file: File,
     /// Where the rest goes.
     position: u64,
+    was_cancelled: bool,
     /// `None` after the end.
     state: Option<WriteState>,
 }
@@ -60,6 +61,7 @@ impl File {
         FileWrite {
             state: Some(self.begin_write(gather, position)),
             file: self,
+            was_cancelled: false,
             position,
         }
     }
@@ -111,7 +113,9 @@ impl FileWrite {
         cx: &mut Context<'_>,
     ) -> Poll<(io::Result<usize>, Box<VectoredBuffers>)> {
         let mut state = self.state.take().expect("polled after the end");
-        if let WriteState::Paused(gather) = state {
+        if !self.was_cancelled
+            && let WriteState::Paused(gather) = state
+        {
             state = self.file.begin_write(gather, self.position);
         }
         let mut call = match state {
@@ -145,8 +149,11 @@ impl Future for FileWrite {
                 self.position += bytes as u64;
             }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            // The kernel cancels a whole chain if it cannot accept one of its operations.
-            Err(error) if error.raw_os_error() == Some(libc::ECANCELED) => {}
+            // The kernel cancels a whole chain if it cannot accept one of its operations, or cannot start a worker.
+            // That may last, so the rest does without the ring.
+            Err(error) if error.raw_os_error() == Some(libc::ECANCELED) => {
+                self.was_cancelled = true
+            }
             Err(error) => return Poll::Ready(Err(error)),
         }
         if gather.is_done() {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use ring::buffer::PooledBuffer;
-use ring::file::{FallocateMode, File, RingOrInlineWriteMode};
+use ring::file::{File, RingOrInlineWriteMode};
 use ring::net::{self, Piece, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn};
 use std::fs::OpenOptions;
@@ -215,18 +215,10 @@ fn files_work_with_both_write_paths() {
             assert_eq!(file.try_read_at(&mut start, 10).unwrap(), Some(4));
             assert_eq!(start, expected[..4]);
             file.sync_range(0, 4096).await.unwrap();
-            file.fallocate(FallocateMode::KeepSize, 0, 1 << 20)
-                .await
-                .unwrap();
-            assert_eq!(file.len().unwrap(), 10 + expected.len() as u64);
-            file.fallocate(FallocateMode::Extend, 0, 1 << 20)
-                .await
-                .unwrap();
-            assert_eq!(file.len().unwrap(), 1 << 20);
             file.truncate(7).await.unwrap();
             file.fdatasync().await.unwrap();
-            let (read, buffer) = file.read_at(PooledBuffer::with_capacity(100), 0).await;
-            assert_eq!((read.unwrap(), &buffer[..]), (7, &[0; 7][..]));
+            let (read, buffer) = file.read_exact_at(PooledBuffer::new(), 7, 0).await;
+            assert_eq!((read.unwrap(), &buffer[..]), ((), &[0; 7][..]));
             let (read, _) = file.read_exact_at(PooledBuffer::new(), 8, 0).await;
             assert_eq!(read.unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof);
         }
@@ -256,7 +248,7 @@ fn a_stream_that_was_handed_over_is_not_watched_until_it_returns() {
 }
 
 #[test]
-fn a_file_that_is_being_truncated_is_read_by_workers() {
+fn a_file_that_is_being_truncated_is_read_by_helper_threads() {
     let mut file = tempfile::tempfile().unwrap();
     std::io::Write::write_all(&mut file, b"cached").unwrap();
     let file = ring::file::File::from_std(file);

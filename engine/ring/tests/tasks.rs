@@ -267,7 +267,7 @@ fn urgent_calls_do_not_wait_for_low_priority_ones() {
     run(async {
         let (release, held) = mpsc::channel::<()>();
         let disk = ring::MountedFileSystem::holding(".".as_ref());
-        let flushed = disk.offload(ring::DiskCallKind::LowPriority, move || held.recv());
+        let flushed = disk.offload(ring::DiskCallKind::Removal, move || held.recv());
         disk.offload(ring::DiskCallKind::Slow, || ()).await;
         ring::offload(|| ()).await;
         release.send(()).expect("the call waits");

@@ -15,8 +15,8 @@ use crate::config::MessageTimestampType;
 use crate::disk::reserves::{Priority, space};
 use crate::index::entry::relative;
 use crate::index::indexing_rule::SegmentIndexer;
-use crate::journal::Journals;
-use crate::journal::writer::Journal;
+use crate::journal::Senders;
+use crate::journal::sender::Sender;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::Log;
 use crate::producers::entry::{
@@ -54,21 +54,21 @@ impl Log {
         self.plan_write(now, None)
     }
 
-    /// Like [`Log::start_write`], through one of the shard's journals if that takes less time.
+    /// Like [`Log::start_write`], through a journal if that takes less time.
     pub fn start_write_with(
         &mut self,
-        journals: &Journals,
+        senders: &Senders,
         now: TimestampMs,
     ) -> Option<PlannedLogWrite> {
-        let journal = journals.choose(self, now);
-        self.plan_write(now, journal)
+        let sender = senders.choose(self, now);
+        self.plan_write(now, sender)
     }
 
-    /// The journal must have room for all that is queued.
+    /// The sender must have room for all that is queued.
     pub(crate) fn plan_write(
         &mut self,
         now: TimestampMs,
-        journal: Option<Rc<Journal>>,
+        sender: Option<Rc<Sender>>,
     ) -> Option<PlannedLogWrite> {
         if self.in_flight.is_some() || self.queue.is_empty() {
             return None;
@@ -84,7 +84,7 @@ impl Log {
         };
         assembly.take_all(queue.all());
         self.queue = queue;
-        let write = PlannedLogWrite::new(self, &mut in_flight, journal);
+        let write = PlannedLogWrite::new(self, &mut in_flight, sender);
         self.queue.remove(in_flight.outcomes.len());
         self.in_flight = Some(in_flight);
         Some(write)

@@ -25,7 +25,7 @@ thread_local! {
     static FOR_SEGMENTS: RefCell<Copier> = RefCell::default();
 }
 
-/// Makes one copy at a time. Each journal has its own, whose copy has the entries of many logs.
+/// Makes one copy at a time. Each sender of a journal has its own, whose copy has the entries of many logs.
 #[derive(Default)]
 pub(crate) struct Copier {
     chunk: Option<Chunk>,

@@ -1,9 +1,8 @@
 //! Makes a log durable and tracks the recovery point.
 //!
-//! One flush runs at a time; writes continue meanwhile. The active segment is synced through the
-//! ring. Closed segments with their indexes and snapshots, new file names and small files are
-//! synced on a helper thread: on the low-priority one if the active segment is not part of the
-//! flush. If too many closed segments wait for a flush, closing another one syncs it (`roll`).
+//! One flush runs at a time; writes continue meanwhile. All syncs run on helper threads: on the few for
+//! background work if the active segment is not part of the flush.
+//! If too many closed segments wait for a flush, closing another one syncs it (`roll`).
 //!
 //! Invariants: the recovery point rises only after everything below it is synced; a failed sync
 //! takes the log offline and is never retried, since the kernel may have dropped the dirty pages.
@@ -208,7 +207,7 @@ impl PlannedLogFlush {
             // A flush to the log's end is urgent: appends may wait for it. Keyed records make many logs roll at once.
             let work = match active {
                 Some(_) => DiskCallKind::Sync,
-                None => DiskCallKind::LowPriority,
+                None => DiskCallKind::BackgroundSync,
             };
             (self, outcome) = disk::offload(on, work, sync).await;
         }
@@ -216,7 +215,7 @@ impl PlannedLogFlush {
             let synced = disk::offload(self.disk, DiskCallKind::Sync, move || attachment.sync());
             outcome = synced.await.map_err(LogFlushError::of_open);
         } else if let (Ok(()), Some(file)) = (&outcome, &active) {
-            outcome = disk::sync_data_in_ring(file)
+            outcome = disk::sync_data_async(file)
                 .await
                 .map_err(LogFlushError::Failed);
         }

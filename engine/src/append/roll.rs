@@ -211,7 +211,7 @@ impl PlannedSegmentRoll {
     pub(crate) fn kind(&self) -> DiskCallKind {
         match self.place {
             Some(_) => DiskCallKind::Write,
-            None => DiskCallKind::Slow,
+            None => DiskCallKind::Sync,
         }
     }
 

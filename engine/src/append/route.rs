@@ -5,7 +5,7 @@
 use crate::append::in_flight::InFlightWrite;
 use crate::journal::Durability;
 use crate::journal::attachment::{Attached, Attachment};
-use crate::journal::writer::{EntryWrite, Journal, NewEntry};
+use crate::journal::sender::{EntryWrite, NewEntry, Sender};
 use crate::log::Log;
 use protocol::ids::{Offset, TimestampMs};
 use ring::DiskCallKind;
@@ -29,7 +29,7 @@ pub(crate) struct Journaling {
 }
 
 pub(super) enum Route {
-    Journal(Rc<Journal>),
+    Journal(Rc<Sender>),
     Segment(Option<JournalStep>),
 }
 
@@ -91,16 +91,16 @@ impl JournalStep {
 }
 
 impl Log {
-    /// `journal` is one that would take the batches.
-    pub(super) fn route(&self, write: &InFlightWrite, journal: Option<Rc<Journal>>) -> Route {
+    /// `sender` has room for the batches.
+    pub(super) fn route(&self, write: &InFlightWrite, sender: Option<Rc<Sender>>) -> Route {
         let Some(attachment) = self.journaling.attachment() else {
             let failed_at = self.journaling.attach_failed_at;
             let is_due = failed_at.is_none_or(|at| (write.now.0 - at.0).abs() >= ATTACH_RETRY_MS);
-            let journal = journal.filter(|_| is_due);
-            return Route::Segment(journal.map(|it| JournalStep::Attach(it.attach(self))));
+            let sender = sender.filter(|_| is_due);
+            return Route::Segment(sender.map(|it| JournalStep::Attach(it.journal.attach(self))));
         };
-        match journal {
-            Some(journal) if journal.has(attachment) => return Route::Journal(journal),
+        match sender {
+            Some(sender) if sender.journal.has(attachment) => return Route::Journal(sender),
             None if write.rolls_to.is_none() => {}
             _ => attachment.close(),
         }
@@ -116,7 +116,7 @@ impl Log {
     /// Adds the batches of a write to the journal that [`Log::route`] has returned.
     pub(super) fn add_entry(
         &mut self,
-        journal: Rc<Journal>,
+        sender: Rc<Sender>,
         write: &mut InFlightWrite,
     ) -> EntryWrite {
         let (active, batches) = (&mut self.segments.active, write.new_batches(&self.queue));
@@ -129,8 +129,9 @@ impl Log {
             batches,
         };
         active.file.extend(batches.bytes);
-        (write.kept, write.journal) = (journal.add(entry), Some(journal.durability));
-        journal.last_write()
+        let (entry, kept) = sender.add(entry);
+        (write.kept, write.journal) = (kept, Some(entry.durability()));
+        entry
     }
 
     /// A write to the segment has ended, and perhaps tried to attach it.

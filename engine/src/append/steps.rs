@@ -13,7 +13,7 @@ use crate::directory::checkpoint::EpochsToStore;
 use crate::disk;
 use crate::disk::reserves::{Priority, space};
 use crate::index::transactions::PendingTxnIndexEntries;
-use crate::journal::writer::EntryWrite;
+use crate::journal::sender::EntryWrite;
 use crate::log::Log;
 use crate::producers::earlier_batches::BatchSearch;
 use crate::segment::active_file::{FileWrite, SpaceChange};
@@ -212,7 +212,7 @@ impl Caller {
     ) -> LogWriteFailure {
         space::on_error(file.disk(), &error);
         let cut = match self {
-            Self::Shard(_) => disk::set_length_in_ring(file, position).await,
+            Self::Shard(_) => disk::set_length_async(file, position).await,
             Self::Blocking => disk::set_length(file, position),
         };
         classify_failure(&error, cut)

@@ -13,7 +13,7 @@ use crate::disk::reserves::{Priority, space};
 use crate::disk::{self, RingWrite};
 use crate::journal::Durability;
 use crate::journal::attachment::Attached;
-use crate::journal::writer::{EntryWrite, Journal};
+use crate::journal::sender::{EntryWrite, Sender};
 use crate::log::Log;
 use crate::producers::earlier_batches::FoundBatches;
 use crate::segment::active_file::FileWrite;
@@ -81,7 +81,7 @@ impl PlannedLogWrite {
     pub(crate) fn new(
         log: &mut Log,
         in_flight: &mut InFlightWrite,
-        journal: Option<Rc<Journal>>,
+        sender: Option<Rc<Sender>>,
     ) -> Self {
         let roll = in_flight
             .rolls_to
@@ -101,16 +101,15 @@ impl PlannedLogWrite {
             log.prepare_next_segment(bytes, recent_bytes, now);
             entries = IndexWrites::due(log);
         }
-        let disk = journal.as_ref().map_or_else(|| log.disk(), |it| it.disk());
         let only_adds = epochs.is_none()
             && roll.is_none()
             && aborted.is_none()
             && bytes > 0
-            && !space::is_full(disk);
-        let journal = match log.route(in_flight, journal.filter(|_| only_adds)) {
+            && !space::is_full(log.disk());
+        let journal = match log.route(in_flight, sender.filter(|_| only_adds)) {
             Route::Segment(step) => step,
-            Route::Journal(journal) => {
-                let entry = log.add_entry(journal, in_flight);
+            Route::Journal(sender) => {
+                let entry = log.add_entry(sender, in_flight);
                 return Self::of_entry(log, entry, entries);
             }
         };

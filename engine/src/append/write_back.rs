@@ -47,7 +47,7 @@ impl WriteBack {
 impl Step {
     pub(crate) async fn run(self, file: File) {
         // It does not wait for the result, so the next sync still gets a failed write's error.
-        if let Err(error) = disk::write_back_in_ring(&file, self.range.clone()).await {
+        if let Err(error) = disk::write_back_async(&file, self.range.clone()).await {
             tracing::debug!(%error, "writeback is left to the kernel");
         }
     }

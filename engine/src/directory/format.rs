@@ -4,7 +4,7 @@
 //! `meta.properties` is written last, so a directory with that file has the others too.
 
 use crate::directory::METADATA_TOPIC;
-use crate::directory::meta_properties::MetaProperties;
+use crate::directory::meta_properties::{JournalMark, MetaProperties};
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::metadata_log_files::snapshot::{self, MetadataSnapshotId};
@@ -41,9 +41,6 @@ impl FormattedLogDirectoryFiles<'_> {
         }
         let has_journals = crate::journal::replay::has_journals(path)?;
         self.identity.write(path)?;
-        match has_journals {
-            true => MetaProperties::mark_journal(path),
-            false => Ok(()),
-        }
+        MetaProperties::set_mark(path, has_journals.then_some(JournalMark::Here))
     }
 }

@@ -3,7 +3,7 @@
 //! Version 1 (KRaft and standalone) has `node.id`, version 0 (ZooKeeper) `broker.id`; both have
 //! `cluster.id` and `directory.id`. Unknown keys are preserved.
 //!
-//! While the directory has a journal, the version has a suffix. Kafka and earlier releases refuse such a directory.
+//! While the node has a journal, the version has a suffix. Kafka and earlier releases refuse such a directory.
 
 use crate::disk::atomic_file;
 use crate::disk::error::invalid_file;
@@ -14,10 +14,16 @@ use std::path::Path;
 use text::properties;
 
 pub(crate) const FILE: &str = "meta.properties";
-/// The suffix of the version, with the version of the journal's format.
-const JOURNAL_MARK: &str = "+chiplog-journal-1";
-/// Follows it. Other brokers print the version, and earlier releases then advise removing the file.
+/// Follows a mark. Other brokers print the version, and earlier releases then advise removing the file.
 const JOURNAL_ADVICE: &str = "(run `chiplog segments replay` with the newer chiplog; editing, removing or restoring this file loses records)";
+
+/// Where the node has journals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum JournalMark {
+    Here,
+    /// Perhaps in its other log directories.
+    Elsewhere,
+}
 
 /// Where a node stores its metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +47,23 @@ pub struct MetaProperties {
     pub directory_id: Option<Uuid>,
     /// All other keys.
     pub others: BTreeMap<String, String>,
+}
+
+impl JournalMark {
+    /// The suffix of the version, with the version of the journal's format.
+    const fn suffix(self) -> &'static str {
+        match self {
+            Self::Here => "+chiplog-journal-1",
+            Self::Elsewhere => "+chiplog-journal-1-elsewhere",
+        }
+    }
+
+    /// The number and the mark of a version that has one.
+    fn split(version: &str) -> Option<(&str, Self)> {
+        let word = version.split_whitespace().next()?;
+        let mut all = [Self::Here, Self::Elsewhere].into_iter();
+        all.find_map(|mark| Some((word.strip_suffix(mark.suffix())?, mark)))
+    }
 }
 
 impl MetaPropertiesVersion {
@@ -75,26 +98,24 @@ impl MetaProperties {
         atomic_file::replace(&directory.join(FILE), self.print().as_bytes())
     }
 
-    pub(crate) fn has_journal_mark(directory: &Path) -> io::Result<bool> {
+    pub(crate) fn mark(directory: &Path) -> io::Result<Option<JournalMark>> {
         let bytes = atomic_file::read_bytes(&directory.join(FILE))?;
         let values = properties::parse(&bytes.unwrap_or_default()).unwrap_or_default();
-        Ok((values.get("version")).is_some_and(|it| before_journal_mark(it).is_some()))
+        Ok((values.get("version")).and_then(|it| Some(JournalMark::split(it)?.1)))
     }
 
-    pub(crate) fn mark_journal(directory: &Path) -> io::Result<()> {
+    pub(crate) fn set_mark(directory: &Path, mark: Option<JournalMark>) -> io::Result<()> {
+        if Self::mark(directory)? == mark {
+            return Ok(());
+        }
         let path = directory.join(FILE);
         let found = Self::read(directory)?.ok_or_else(|| invalid_file(&path, "it is missing"))?;
         let line = format!("\nversion={}", found.version.number());
-        let text =
-            (found.print()).replacen(&line, &format!("{line}{JOURNAL_MARK} {JOURNAL_ADVICE}"), 1);
+        let suffix = mark.map_or_else(String::new, |it| {
+            format!("{} {JOURNAL_ADVICE}", it.suffix())
+        });
+        let text = (found.print()).replacen(&line, &format!("{line}{suffix}"), 1);
         atomic_file::replace(&path, text.as_bytes())
-    }
-
-    pub(crate) fn unmark_journal(directory: &Path) -> io::Result<()> {
-        match Self::read(directory)? {
-            Some(found) if Self::has_journal_mark(directory)? => found.write(directory),
-            _ => Ok(()),
-        }
     }
 
     fn parse(bytes: &[u8]) -> Result<Self, String> {
@@ -108,7 +129,7 @@ impl MetaProperties {
         let version = take("version");
         let version = match version
             .as_deref()
-            .map(|it| before_journal_mark(it).unwrap_or(it))
+            .map(|it| JournalMark::split(it).map_or(it, |it| it.0))
         {
             None | Some("0") => MetaPropertiesVersion::V0,
             Some("1") => MetaPropertiesVersion::V1,
@@ -162,14 +183,6 @@ impl MetaProperties {
         }
         text
     }
-}
-
-/// The number of a version that has the mark.
-fn before_journal_mark(version: &str) -> Option<&str> {
-    version
-        .split_whitespace()
-        .next()?
-        .strip_suffix(JOURNAL_MARK)
 }
 
 #[cfg(test)]

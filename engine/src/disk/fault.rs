@@ -263,9 +263,9 @@ pub(crate) fn before_slices(
     })
 }
 
-/// Called after a write on the ring, which includes a sync if the file was opened for that.
-pub(crate) fn after_write(file: &File) -> io::Result<()> {
-    match rustix::fs::fcntl_getfl(file)?.intersects(rustix::fs::OFlags::DSYNC) {
+/// Called after a vectored write, which includes a sync if the file was opened for that.
+pub(crate) fn after_write(file: impl AsFd) -> io::Result<()> {
+    match rustix::fs::fcntl_getfl(&file)?.intersects(rustix::fs::OFlags::DSYNC) {
         true => sync(Location::caller(), file).map(drop),
         false => Ok(()),
     }

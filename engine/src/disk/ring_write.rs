@@ -47,8 +47,6 @@ impl Future for RingWrite {
         let written = ready!(Pin::new(&mut self.write).poll(cx));
         #[cfg(test)]
         let written = std::mem::replace(&mut self.injected, Ok(())).and(written);
-        #[cfg(test)]
-        let written = written.and_then(|()| fault::after_write(self.file()));
         Poll::Ready(written.map_err(DiskError::of("write", self.file())))
     }
 }

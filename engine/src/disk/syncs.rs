@@ -35,9 +35,9 @@ pub(crate) fn sync_data(file: impl AsFd) -> io::Result<()> {
     rustix::fs::fdatasync(&file).map_err(|errno| DiskError::of("sync", &file)(errno.into()))
 }
 
-/// Like `sync_data`, on the ring.
+/// Like `sync_data`, without blocking.
 #[track_caller]
-pub(crate) fn sync_data_in_ring(file: &ring::file::File) -> impl Future<Output = io::Result<()>> {
+pub(crate) fn sync_data_async(file: &ring::file::File) -> impl Future<Output = io::Result<()>> {
     #[cfg(test)]
     let injected = fault::sync(Location::caller(), file);
     async move {

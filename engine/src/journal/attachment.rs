@@ -1,6 +1,6 @@
 //! Ties an active segment to a journal: its marker on disk, and its pending bytes in memory.
 //!
-//! The shard adds and reads pending bytes. Helper threads write them, for a pass or for anything that needs the file, so
+//! The journal's writer adds pending bytes, and the shard reads them. Helper threads write them, for a pass or for anything that needs the file, so
 //! the log's own writes need not know of passes. The only lock that the shard takes is never held during a system call.
 //!
 //! Invariants: the pending batches are consecutive, and begin where the complete ones in the file end; nothing else is
@@ -91,6 +91,24 @@ impl Attachment {
         self.pending.lock().expect("lock poisoned")
     }
 
+    /// The journal has these batches.
+    pub(super) fn push(&self, batches: Batches) {
+        let mut pending = self.pending();
+        let is_next = match pending.first() {
+            Some(_) => batches.position == pending.end,
+            None => batches.position >= pending.end,
+        };
+        assert!(
+            is_next && !self.is_detached(),
+            "an entry at {} after {} for {}",
+            batches.position,
+            pending.end,
+            self.marker
+        );
+        pending.end = batches.position + batches.bytes.len() as u32;
+        pending.newer.push(batches);
+    }
+
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
     }
@@ -129,9 +147,8 @@ impl Attachment {
                 Ok(())
             }
             marker => {
-                let (marker, text) = (marker?, Marker::text(self.topic_id, position));
-                disk::write_at(&marker, text.as_bytes(), 0)?;
-                disk::set_length(&marker, text.len() as u64)
+                let text = Marker::text(self.topic_id, position);
+                disk::write_at(&marker?, text.as_bytes(), 0)
             }
         }
     }
@@ -182,26 +199,16 @@ impl Attachment {
         let _writing = self.writing.lock().expect("lock poisoned");
         if !self.is_detached() {
             self.require_online()?;
+            assert!(
+                self.pending().is_stored(self.durability),
+                "{} has entries that its segment lacks",
+                self.marker
+            );
             self.release();
             atomic_file::remove(&self.marker_path)?;
             self.is_detached.store(true, Ordering::Release);
         }
         Ok(())
-    }
-
-    /// The same without a flush of the log to follow. A marker that outlasted its synced journal would look like a loss.
-    pub(super) fn detach_durably(&self) -> io::Result<()> {
-        self.detach()?;
-        match self.durability {
-            Durability::Written => Ok(()),
-            Durability::Synced => {
-                match atomic_file::sync_directory(&self.marker_path.with_file_name(".")) {
-                    // The log was deleted or moved.
-                    Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-                    synced => synced,
-                }
-            }
-        }
     }
 
     /// To be called before the marker is removed, or renamed with its directory. Blocking.
@@ -257,12 +264,6 @@ impl Drop for Attached {
 }
 
 impl Pending {
-    /// The journal has these batches.
-    pub(super) fn push(&mut self, batches: Batches) {
-        self.end = batches.position + batches.bytes.len() as u32;
-        self.newer.push(batches);
-    }
-
     /// Whether the segment keeps all entries as `durability` asks.
     pub(crate) fn is_stored(&self, durability: Durability) -> bool {
         match durability {

@@ -1,26 +1,24 @@
-//! Creates and removes the journals of a log directory, and marks its `meta.properties` meanwhile, so that no broker
-//! without a journal starts on it.
-//!
-//! Blocking. Shared by all shards. Invariant: the mark is set after the first journal's file exists, and cleared before
-//! the last one is removed. So a mark without a file shows that somebody has deleted it.
+//! Decides which log directories have journals, and creates, checks and removes their files. Blocking.
 
 use super::format::{HEADER_BYTES, Header, JournalId, RELEASED};
-use super::{Durability, Limits, removed};
+use super::life::Life;
+use super::marks::Marks;
+use super::shared::Journal;
+use super::writer::Writer;
+use super::{Durability, Limits};
 use crate::append::zeroes::ZEROES;
-use crate::directory::meta_properties::MetaProperties;
+use crate::directory::health::LogDirectoryHealth;
 use crate::directory::space::DiskSpace;
 use crate::directory::{LogDirectory, RECOVERY_POINTS};
 use crate::disk;
 use crate::disk::atomic_file;
 use ring::MountedFileSystem;
-use ring::file::{File, RingOrInlineWriteMode};
-use std::collections::BTreeSet;
 use std::fs::OpenOptions;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicU64;
-use std::sync::{Mutex, MutexGuard, OnceLock};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 /// The file that a log directory gets if this release is the first to use it.
 const ON_BY_DEFAULT: &str = "chiplog.journaling";
@@ -42,59 +40,88 @@ pub enum Setting {
     Off,
 }
 
-/// The journals that all shards have in one log directory.
+/// The journals of one log directory.
 #[derive(Debug, Default)]
 pub struct DirectoryJournals {
-    /// The log directory, if it may have journals.
-    directory: OnceLock<(PathBuf, MountedFileSystem)>,
-    /// Locked while the mark is changed.
-    existing: Mutex<BTreeSet<JournalId>>,
+    /// Set if it may have journals.
+    place: OnceLock<Place>,
+    /// For each [`Durability`].
+    pub(super) lives: [Life; 2],
     /// The files that mark opened logs as incomplete.
     losses: Mutex<Vec<PathBuf>>,
-    /// The size of their files.
-    pub size_bytes: AtomicU64,
-    /// The part of that which a replay would read.
-    pub used_bytes: AtomicU64,
-    /// The part whose batches may not be in their segments yet.
-    pub pending_bytes: AtomicU64,
     /// The writes of logs that they have taken.
     pub entries: AtomicU64,
+    /// The records in which they have written those.
+    pub writes: AtomicU64,
     /// The writes that went to their segments for lack of room or memory.
     pub overflows: AtomicU64,
 }
 
-/// A journal's file with its first record.
 #[derive(Debug)]
-pub(crate) struct Created {
-    pub(crate) id: JournalId,
-    pub(crate) file: File,
-    /// The position of the next record.
-    pub(crate) position: u64,
+struct Place {
+    directory: PathBuf,
+    disk: MountedFileSystem,
+    marks: Arc<Marks>,
 }
 
-impl LogDirectory {
-    /// Decides whether its logs may use journals. To be called before they are loaded.
-    pub fn configure_journals(&self, setting: Setting) -> io::Result<()> {
-        let flag = self.path().join(ON_BY_DEFAULT);
-        if !disk::exists(&self.path().join(RECOVERY_POINTS))? && self.partitions()?.is_empty() {
-            atomic_file::replace(
-                &flag,
-                b"This directory has journals unless chiplog.journal=off is set.\n",
-            )?;
-        }
-        match setting {
-            Setting::Off => {}
-            Setting::Auto if !disk::exists(&flag)? => tracing::info!(
-                directory = %self.path().display(),
-                "the journal is off, since Kafka or an earlier release has used this directory. With chiplog.journal=on, \
-                 small batches of many partitions share one write, and with flush.messages=1 one sync"
-            ),
-            Setting::Auto | Setting::On => {
-                (self.health().journals.directory)
-                    .get_or_init(|| (self.path().to_owned(), self.disk()));
+/// Decides which of a node's log directories may have journals. To be called before their logs are loaded.
+pub fn configure(directories: &[&LogDirectory], setting: Setting) {
+    let marks = Arc::new(Marks::new(
+        directories.iter().map(|it| it.path().to_owned()),
+    ));
+    // All of them were replayed.
+    marks.clear();
+    for it in directories {
+        match is_on(it, setting) {
+            Ok(true) => drop(it.health().journals.place.set(Place {
+                directory: it.path().to_owned(),
+                disk: it.disk(),
+                marks: marks.clone(),
+            })),
+            Ok(false) => {}
+            Err(error) => {
+                tracing::warn!(%error, "a log directory gets no journal until the next start")
             }
         }
-        Ok(())
+    }
+}
+
+fn is_on(directory: &LogDirectory, setting: Setting) -> io::Result<bool> {
+    let (path, flag) = (directory.path(), directory.path().join(ON_BY_DEFAULT));
+    if !disk::exists(&path.join(RECOVERY_POINTS))? && directory.partitions()?.is_empty() {
+        atomic_file::replace(
+            &flag,
+            b"This directory has journals unless chiplog.journal=off is set.\n",
+        )?;
+    }
+    if setting == Setting::Auto && !disk::exists(&flag)? {
+        tracing::info!(
+            directory = %path.display(),
+            "the journal is off, since Kafka or an earlier release has used this directory. With chiplog.journal=on, \
+             small batches of many partitions share one write, and with flush.messages=1 one sync"
+        );
+        return Ok(false);
+    }
+    Ok(setting != Setting::Off)
+}
+
+impl Writer {
+    /// Creates a journal with its first record.
+    pub(crate) fn create(
+        health: &Arc<LogDirectoryHealth>,
+        durability: Durability,
+        limits: Limits,
+    ) -> io::Result<Self> {
+        let (own, id) = (&health.journals, JournalId(crate::random::u64()));
+        own.require_free(2 * FREE_JOURNALS_MIN * limits.file_bytes())?;
+        let created = fill(&own.path(id), id, durability, limits).and_then(|(file, end)| {
+            atomic_file::sync_directory(own.directory())?;
+            own.place().marks.add(own.directory(), id)?;
+            let journal = Journal::new((id, end), durability, limits, health.clone());
+            Ok(Self::new(journal, file))
+        });
+        // If that fails too, the next start removes it.
+        created.inspect_err(|_| drop(own.remove(id)))
     }
 }
 
@@ -114,88 +141,58 @@ impl DirectoryJournals {
         self.losses.lock().expect("lock poisoned")
     }
 
-    pub(crate) fn are_on(&self) -> bool {
-        self.directory.get().is_some()
+    /// The size of their files, the part of that which a replay would read, and the part whose batches may not be in their
+    /// segments yet.
+    pub fn size_used_and_pending_bytes(&self) -> [u64; 3] {
+        let of_both = |n: usize| {
+            self.lives
+                .iter()
+                .map(move |it| it.bytes[n].load(Ordering::Relaxed))
+        };
+        [0, 1, 2].map(|n| of_both(n).sum())
     }
 
     /// `None` if they are off.
-    pub(super) fn disk(&self) -> Option<MountedFileSystem> {
-        Some(self.directory.get()?.1)
+    pub(crate) fn disk(&self) -> Option<MountedFileSystem> {
+        Some(self.place.get()?.disk)
+    }
+
+    /// `None` if they are off.
+    pub(super) fn marks(&self) -> Option<&Marks> {
+        Some(&self.place.get()?.marks)
     }
 
     pub(crate) fn directory(&self) -> &Path {
-        &self.directory.get().expect("journals are on").0
+        &self.place().directory
     }
 
     pub(crate) fn path(&self, id: JournalId) -> PathBuf {
         self.directory().join(id.to_string())
     }
 
-    pub(crate) fn create(&self, durability: Durability, limits: Limits) -> io::Result<Created> {
-        self.require_free(2 * FREE_JOURNALS_MIN * limits.file_bytes())?;
-        let id = JournalId(crate::random::u64());
-        let created = self.fill(id, durability, limits).and_then(|created| {
-            atomic_file::sync_directory(self.directory())?;
-            let mut existing = self.existing.lock().expect("lock poisoned");
-            MetaProperties::mark_journal(self.directory())?;
-            existing.insert(id);
-            Ok(created)
-        });
-        // If that fails too, the next start removes it.
-        created.inspect_err(|_| drop(self.remove(id)))
-    }
-
     /// Its markers must be gone.
-    pub(crate) fn remove(&self, id: JournalId) -> io::Result<()> {
-        let mut existing = self.existing.lock().expect("lock poisoned");
-        if existing.remove(&id) {
-            removed::add(self.directory(), &[id]);
-        }
-        if existing.is_empty() {
-            MetaProperties::unmark_journal(self.directory())?;
-        }
+    pub(super) fn remove(&self, id: JournalId) -> io::Result<()> {
+        self.place().marks.remove(self.directory(), id)?;
         atomic_file::remove(&self.path(id))?;
         atomic_file::sync_directory(self.directory())
     }
 
     /// Fails if the journal's file was deleted or cut, or if the disk may soon lack the space for its pending bytes. Returns
     /// the number of its inode.
-    pub(crate) fn check(&self, id: JournalId, limits: Limits) -> io::Result<u64> {
-        let found = disk::metadata(&self.path(id))?;
-        if found.len() < limits.file_bytes() {
+    pub(crate) fn check(&self, journal: &Journal) -> io::Result<u64> {
+        let (found, bytes) = (
+            disk::metadata(&self.path(journal.id))?,
+            journal.limits.file_bytes(),
+        );
+        if found.len() < bytes {
             return Err(io::Error::other("its file was truncated"));
         }
-        self.require_free(FREE_JOURNALS_MIN * limits.file_bytes())?;
+        self.require_free(FREE_JOURNALS_MIN * bytes)?;
         Ok(found.ino())
     }
 
-    /// Writes the whole file once, so that later writes change none of its metadata.
-    fn fill(&self, id: JournalId, durability: Durability, limits: Limits) -> io::Result<Created> {
-        let (path, bytes) = (self.path(id), limits.file_bytes());
-        let file = disk::create(&path)?;
-        for at in (0..bytes).step_by(FILL_BYTES) {
-            disk::write_copy_at(&file, &ZEROES[..FILL_BYTES.min((bytes - at) as usize)], at)?;
-            if at % FILL_SYNC_BYTES == 0 {
-                disk::sync_data(&file)?;
-            }
-        }
-        let header = Header {
-            durability,
-            file_bytes: bytes as u32,
-            position: 0,
-            checkpoint: 0,
-        };
-        disk::write_at(&file, &header.encode(id, &[]), 0)?;
-        disk::sync_all(&file)?;
-        let file = match durability {
-            Durability::Written => File::from_std(file),
-            Durability::Synced => {
-                let file = disk::open_for_synced_writes(&path)?;
-                File::from_std(file).with_write_path(RingOrInlineWriteMode::Ring)
-            }
-        };
-        let position = header.next(HEADER_BYTES);
-        Ok(Created { id, file, position })
+    fn place(&self) -> &Place {
+        self.place.get().expect("journals are on")
     }
 
     fn require_free(&self, bytes: u64) -> io::Result<()> {
@@ -207,6 +204,35 @@ impl DirectoryJournals {
             ))),
         }
     }
+}
+
+/// Writes the whole file once, so that later writes change none of its metadata. Returns it with the position of its next record.
+fn fill(
+    path: &Path,
+    id: JournalId,
+    durability: Durability,
+    limits: Limits,
+) -> io::Result<(std::fs::File, u64)> {
+    let (file, bytes) = (disk::create(path)?, limits.file_bytes());
+    for at in (0..bytes).step_by(FILL_BYTES) {
+        disk::write_copy_at(&file, &ZEROES[..FILL_BYTES.min((bytes - at) as usize)], at)?;
+        if at % FILL_SYNC_BYTES == 0 {
+            disk::sync_data(&file)?;
+        }
+    }
+    let header = Header {
+        durability,
+        file_bytes: bytes as u32,
+        position: 0,
+        checkpoint: 0,
+    };
+    disk::write_at(&file, &header.encode(id, std::iter::empty()), 0)?;
+    disk::sync_all(&file)?;
+    let file = match durability {
+        Durability::Written => file,
+        Durability::Synced => disk::open_for_synced_writes(path)?,
+    };
+    Ok((file, header.next(HEADER_BYTES)))
 }
 
 /// Notes at the end of a journal that the markers with these numbers may go, so that a replay reports only other missing

@@ -1,14 +1,14 @@
 //! Journal 1: the names of journals and markers, and the bytes of records. docs/on_disk_format.md has the layout. Pure.
 
 use super::Durability;
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{Buf, BufMut};
 use protocol::checksum::{crc32c, crc32c_append};
 use protocol::ids::{Offset, Position, Uuid};
 use std::fmt;
 
 const PREFIX: &str = "chiplog.journal.";
 pub(crate) const RELEASED: u8 = 1;
-const VERSION: u16 = 1;
+pub(super) const VERSION: u16 = 1;
 pub(crate) const HEADER_BYTES: usize = 40;
 pub(crate) const ENTRY_HEADER_BYTES: usize = 12;
 /// A bit in the length of an entry.
@@ -20,8 +20,6 @@ const ALIGNMENT_MIN: usize = 8;
 /// The starts of a marker's last two lines.
 const TOPIC_ID: &str = "topic_id=";
 const REACHED: &str = "position=";
-/// The number of a marker's sizes. A prime, since positions are aligned.
-const SIZES: u64 = 101;
 
 /// A random number. Each record begins with it, so no client can send bytes that look like a record.
 /// It prints as the name of the journal's file.
@@ -57,25 +55,20 @@ pub(crate) struct Entry<'a> {
     pub(crate) awaits_flush: bool,
 }
 
-/// What a replay needs of a journal's file.
-#[derive(Debug, Default)]
-pub(crate) struct Contents<'a> {
-    /// Those from the checkpoint on, oldest first.
-    pub(crate) entries: Vec<Entry<'a>>,
-    pub(crate) is_synced: bool,
-    /// Records other than the last one may be missing.
-    pub(crate) is_damaged: bool,
-    /// The position after its newest record.
-    end: u64,
-    pub(crate) file_bytes: u64,
-    /// What follows `file_bytes`: a byte for each number.
-    released: &'a [u8],
+pub(super) struct Record<'a> {
+    pub(super) version: u16,
+    pub(super) header: Header,
+    entries: &'a [u8],
 }
 
-struct Record<'a> {
-    version: u16,
-    header: Header,
-    entries: &'a [u8],
+/// Finds the intact records in a part of a journal's file, each with its place there.
+pub(super) struct Scan<'a> {
+    id: JournalId,
+    bytes: &'a [u8],
+    /// No record that begins here or later is returned.
+    limit: usize,
+    /// Where the next record may begin.
+    pub(super) at: usize,
 }
 
 impl JournalId {
@@ -102,15 +95,13 @@ impl Marker {
         (marker.to_string() == name).then_some(marker)
     }
 
-    /// The content of a marker whose journal has reached this position. Its size varies with that, because some copies skip
-    /// files of the same size, as a journal is. The marker then shows that the journal is old.
+    /// The content of a marker whose journal has reached this position. Its size does not depend on that.
     pub(crate) fn text(topic_id: Option<Uuid>, position: u64) -> String {
         let topic = topic_id.map_or_else(String::new, |id| format!("{TOPIC_ID}{id}\n"));
-        let digits = 20 + (position % SIZES) as usize;
         format!(
             "The last records of this partition may be only in a journal of its log directory.\n\
              Do not delete this file. A start of the node, or `chiplog segments replay`, completes the segment.\n\
-             {topic}{REACHED}{position:0digits$}\n"
+             {topic}{REACHED}{position:020}\n"
         )
     }
 
@@ -133,8 +124,12 @@ impl fmt::Display for Marker {
 
 impl Header {
     /// The first bytes of a record that continues with `entries`.
-    pub(crate) fn encode(&self, id: JournalId, entries: &[Bytes]) -> [u8; HEADER_BYTES] {
-        let bytes = (HEADER_BYTES + entries.iter().map(Bytes::len).sum::<usize>()) as u32;
+    pub(crate) fn encode<'a>(
+        &self,
+        id: JournalId,
+        entries: impl Iterator<Item = &'a [u8]> + Clone,
+    ) -> [u8; HEADER_BYTES] {
+        let bytes = (HEADER_BYTES + entries.clone().map(<[u8]>::len).sum::<usize>()) as u32;
         let mut header = [0; HEADER_BYTES];
         let (mut first, covered) = header.split_at_mut(COVERED_FROM);
         let mut fields = &mut *covered;
@@ -145,7 +140,7 @@ impl Header {
         fields.put_u64(self.position);
         fields.put_u64(self.checkpoint);
         first.put_u64(id.0);
-        first.put_u32((entries.iter()).fold(crc32c(covered), |crc, it| crc32c_append(crc, it)));
+        first.put_u32(entries.fold(crc32c(covered), crc32c_append));
         header
     }
 
@@ -187,59 +182,36 @@ impl<'a> Entry<'a> {
     }
 }
 
-impl<'a> Contents<'a> {
-    /// Finds the intact records anywhere in the file. The error is the version of a record that this release cannot read.
-    pub(crate) fn of(id: JournalId, file: &'a [u8]) -> Result<Self, u16> {
-        let (mut records, mut rest) = (Vec::new(), file);
-        while !rest.is_empty() {
-            // Most of a young journal, and the padding of synced records.
-            if let Some(after) = rest.strip_prefix(&[0; 256]) {
-                rest = after;
-                continue;
+impl<'a> Scan<'a> {
+    pub(super) fn new(id: JournalId, bytes: &'a [u8], limit: usize) -> Self {
+        let limit = limit.min(bytes.len());
+        Self {
+            id,
+            bytes,
+            limit,
+            at: 0,
+        }
+    }
+}
+
+impl<'a> Iterator for Scan<'a> {
+    type Item = (usize, Record<'a>);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        while self.at < self.limit {
+            let (at, rest) = (self.at, &self.bytes[self.at..]);
+            if let Some(record) = Record::parse(self.id, rest) {
+                self.at += record.bytes().next_multiple_of(ALIGNMENT_MIN);
+                return Some((at, record));
             }
-            let record = Record::parse(id, rest);
-            let bytes = record.as_ref().map_or(1, Record::bytes);
-            rest = &rest[bytes.next_multiple_of(ALIGNMENT_MIN).min(rest.len())..];
-            records.extend(record);
+            // Most of a young journal, and the padding of synced records.
+            self.at += if rest.starts_with(&[0; 256]) {
+                256
+            } else {
+                ALIGNMENT_MIN
+            };
         }
-        if let Some(other) = records.iter().find(|it| it.version != VERSION) {
-            return Err(other.version);
-        }
-        records.sort_by_key(|it| it.header.position);
-        // A journal is created with a record.
-        let Some(last) = records.last().map(|it| it.header) else {
-            return Ok(Self {
-                is_damaged: true,
-                ..Self::default()
-            });
-        };
-        let mut contents = Self {
-            entries: Vec::new(),
-            end: last.checkpoint,
-            file_bytes: last.file_bytes.into(),
-            released: file.get(last.file_bytes as usize..).unwrap_or_default(),
-            is_synced: last.durability == Durability::Synced,
-            is_damaged: file.len() < last.file_bytes as usize,
-        };
-        records.retain(|it| it.header.position >= last.checkpoint);
-        for record in records {
-            let mut rest = record.entries;
-            (contents.entries).extend(std::iter::from_fn(|| Entry::split_off(&mut rest)));
-            contents.is_damaged |= record.header.position != contents.end || !rest.is_empty();
-            contents.end = record.header.next(record.bytes());
-        }
-        Ok(contents)
-    }
-
-    /// Its markers show that the journal had reached `position`. Nothing else tells an older copy from the journal of an
-    /// earlier crash.
-    pub(crate) fn require(&mut self, position: u64) {
-        self.is_damaged |= self.end < position;
-    }
-
-    /// Whether the node itself may have removed the marker with this number.
-    pub(crate) fn is_released(&self, number: u32) -> bool {
-        self.released.get(number as usize) == Some(&RELEASED)
+        None
     }
 }
 
@@ -265,7 +237,19 @@ impl<'a> Record<'a> {
         })
     }
 
-    fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> usize {
         HEADER_BYTES + self.entries.len()
+    }
+
+    pub(super) fn entries(&self) -> impl Iterator<Item = Entry<'a>> + use<'a> {
+        let mut rest = self.entries;
+        std::iter::from_fn(move || Entry::split_off(&mut rest))
+    }
+
+    pub(super) fn has_whole_entries(&self) -> bool {
+        let sizes = self
+            .entries()
+            .map(|it| ENTRY_HEADER_BYTES + it.batches.len());
+        sizes.sum::<usize>() == self.entries.len()
     }
 }

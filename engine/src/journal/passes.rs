@@ -1,24 +1,25 @@
-//! The work behind a journal's writes. A pass visits all attached segments on helper threads, and writes or syncs them.
+//! The work behind a journal's writes. A pass visits all attached segments, and has helper threads write or sync them.
 //! When it has ended, the records from before its start are no longer needed for that durability.
 //!
 //! A pass is spread over a time or over a part of the journal, whichever is over first, and the next one follows at once.
-//! So the disk has the same work at all times, and no write waits for a pass.
+//! So the disk has the same work at all times, and no write waits for a pass. Blocking.
 
-use super::Durability;
 use super::attachment::Attachment;
-use super::writer::Journal;
+use super::shared::Journal;
+use super::{Durability, Limits};
 use crate::disk;
 use crate::disk::reserves::essential;
-use ring::event::first_of;
-use ring::{DiskCallKind, timer};
+use ring::DiskCallKind;
 use std::io;
-use std::rc::Rc;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-/// The number of syncs at a time, for a pass that has fallen behind.
-const SYNC_THREADS_MAX: usize = 8;
+/// The number of threads for a pass that has fallen behind.
+const THREADS_MAX: usize = 8;
 const SYNCS_PER_THREAD_MIN: usize = 16;
+const WRITES_PER_THREAD_MIN: usize = 128;
+/// A pass makes its next step when the journal has grown by this much.
+const STEP_BYTES: u64 = 1 << 20;
 
 /// How long a pass may take.
 #[derive(Clone, Copy, Debug)]
@@ -32,6 +33,19 @@ impl Pace {
     /// The least number of steps of a pass that takes all its time. Each step wakes a thread.
     const STEPS: u32 = 16;
 
+    /// The journal holds the records of two passes.
+    pub(super) fn of_syncs(limits: Limits) -> Self {
+        let (time, bytes) = (Duration::from_secs(30), limits.ring_bytes * 3 / 8);
+        Self { time, bytes }
+    }
+
+    /// Pending bytes stay far below the `memory_bytes` for requests too.
+    pub(super) fn of_writes(limits: Limits, memory_bytes: u64) -> Self {
+        let bytes = Self::of_syncs(limits).bytes.min(memory_bytes / 8);
+        let time = Duration::from_millis(900);
+        Self { time, bytes }
+    }
+
     /// The share of its segments that a pass is to have visited after `time`, in which the journal has grown by `bytes`.
     fn share(self, time: Duration, bytes: u64, has_grown_in_step: bool) -> f64 {
         let share = (time.div_duration_f64(self.time)).max(bytes as f64 / self.bytes as f64);
@@ -44,133 +58,117 @@ impl Pace {
 }
 
 impl Journal {
-    /// Runs passes until one fails.
-    pub(super) async fn run_passes(&self, durability: Durability) -> io::Error {
-        // The journal holds the records of two passes.
-        let bytes = self.limits.ring_bytes * 3 / 8;
-        let (pace, reached) = match durability {
-            Durability::Written => {
-                let bytes = bytes.min(ring::buffer::pool().limit_bytes() as u64 / 8);
-                let time = Duration::from_millis(900);
-                (Pace { time, bytes }, &self.written)
-            }
-            Durability::Synced => {
-                let time = Duration::from_secs(30);
-                (Pace { time, bytes }, &self.checkpoint)
-            }
+    /// Runs a pass if there are records that the last one did not cover, or if some are written within `wait`.
+    pub(crate) fn pass_if_grown(
+        &self,
+        durability: Durability,
+        pace: Pace,
+        wait: Duration,
+    ) -> io::Result<()> {
+        let reached = self.positions(|it| it.reached_by(durability));
+        let Some(start) = self
+            .wait_for_end(durability, reached + 1, wait)
+            .filter(|it| *it > reached)
+        else {
+            return Ok(());
         };
-        loop {
-            while reached.get() == self.position.get() {
-                self.progress.wait().await;
-            }
-            if let Err(error) = self.pass(durability, pace).await {
-                return error;
-            }
-        }
-    }
-
-    pub(crate) async fn pass(&self, durability: Durability, pace: Pace) -> io::Result<()> {
-        let (began, start) = (timer::now(), self.position.get());
         // A pass must not keep deleted segments open.
-        let all = Vec::from_iter(self.attachments.borrow().iter().map(Arc::downgrade));
-        let (mut visited, mut seen) = (0, start);
+        let all = Vec::from_iter(self.attachments().iter().map(Arc::downgrade));
+        let (began, mut visited, mut seen) = (Instant::now(), 0, start);
         while visited < all.len() {
-            first_of(timer::sleep(pace.time / Pace::STEPS), self.progress.wait()).await;
-            let position = self.position.get();
-            let has_grown = std::mem::replace(&mut seen, position) != position;
-            let share = pace.share(timer::read_clock() - began, position - start, has_grown);
-            let due = (all.len() as f64 * share) as usize;
-            self.store(&all[visited..due], durability).await?;
+            let Some(end) =
+                self.wait_for_end(durability, seen + STEP_BYTES, pace.time / Pace::STEPS)
+            else {
+                return Ok(());
+            };
+            let has_grown = std::mem::replace(&mut seen, end) != end;
+            let due =
+                (all.len() as f64 * pace.share(began.elapsed(), end - start, has_grown)) as usize;
+            self.store(&all[visited..due], durability)?;
             visited = due;
         }
-        self.written.update(|it| it.max(start));
-        if durability == self.durability {
-            self.checkpoint.set(start);
-        }
-        match durability {
-            Durability::Written => self.note_position().await,
-            Durability::Synced => Ok(()),
-        }
+        self.positions(|it| {
+            it.on_written(start);
+            if durability == self.durability {
+                it.on_checkpoint(start);
+            }
+        });
+        Ok(())
     }
 
     /// One marker is enough for a replay to notice a journal that ends too early. The markers take turns, so that a deleted
-    /// one makes a pass fail.
-    async fn note_position(&self) -> io::Result<()> {
-        let turn = self.notes.replace(self.notes.get().wrapping_add(1));
+    /// one is found.
+    pub(crate) fn note_position(&self, turn: usize) -> io::Result<()> {
         let next = {
-            let all = self.attachments.borrow();
+            let all = self.attachments();
             let (before, after) = all.split_at(turn.checked_rem(all.len()).unwrap_or(0));
             let mut in_turn = after.iter().chain(before);
             in_turn.find(|it| !it.is_closed()).cloned()
         };
-        let (Some(next), position) = (next, self.position.get()) else {
-            return Ok(());
-        };
-        let note = move || essential(|| next.note_position(position));
-        disk::offload(self.disk(), DiskCallKind::Write, note).await
-    }
-
-    async fn store(&self, some: &[Weak<Attachment>], durability: Durability) -> io::Result<()> {
-        let some = some.iter().filter_map(Weak::upgrade);
-        let due = Vec::from_iter(some.filter(|it| !it.pending().is_stored(durability)));
-        if due.is_empty() {
-            return Ok(());
-        }
-        let on = self.disk();
-        let (kind, per_thread, _pending) = match durability {
-            Durability::Written => (
-                DiskCallKind::Write,
-                due.len(),
-                Some(on.begin_write(timer::now())),
-            ),
-            Durability::Synced => {
-                let per_thread = due.len().div_ceil(SYNC_THREADS_MAX);
-                (
-                    DiskCallKind::Sync,
-                    per_thread.max(SYNCS_PER_THREAD_MIN),
-                    None,
-                )
-            }
-        };
-        let calls = due.chunks(per_thread).map(<[_]>::to_vec).map(|part| {
-            disk::offload(on, kind, move || {
-                part.iter().try_for_each(|it| it.store(durability))
-            })
-        });
-        for call in Vec::from_iter(calls) {
-            call.await?;
-        }
-        Ok(())
+        let end = self.positions(|it| it.end());
+        next.map_or(Ok(()), |it| essential(|| it.note_position(end)))
     }
 
     /// Detaches and forgets the segments that take no more entries.
-    pub(crate) async fn detach_closed(&self) -> io::Result<()> {
-        let closed = Vec::from_iter(
-            self.attachments
-                .borrow()
-                .iter()
-                .filter(|it| it.is_closed())
-                .cloned(),
-        );
-        if closed.is_empty() {
-            return Ok(());
-        }
-        let detach = move || Vec::from_iter(closed.iter().map(|it| it.detach_durably()));
-        let results = disk::offload(self.disk(), DiskCallKind::Sync, detach).await;
-        self.attachments.borrow_mut().retain(|it| !it.is_detached());
-        results.into_iter().collect()
+    pub(crate) fn detach_closed(&self) -> io::Result<()> {
+        let mut closed = self.attachments().clone();
+        closed.retain(|it| it.is_closed());
+        let detached = self.on_threads(&closed, self.durability, |it, _| it.detach());
+        // Dropping one may close a file, which must not happen under the lock that shards take.
+        let _forgotten = Vec::from_iter(self.attachments().extract_if(.., |it| it.is_detached()));
+        detached
     }
 
-    /// Completes all its segments, and removes its file. May be repeated after an error.
-    pub(crate) async fn remove(self: &Rc<Self>) -> io::Result<()> {
-        self.is_closed.set(true);
-        // The logs of those entries get the error.
-        let _ = self.clone().last_write().await;
-        self.attachments.borrow().iter().for_each(|it| it.close());
-        self.detach_closed().await?;
-        let (health, id) = (self.health.clone(), self.id);
-        let remove = move || essential(|| health.journals.remove(id));
-        disk::offload(self.disk(), DiskCallKind::Sync, remove).await
+    /// Completes all its segments, and removes its file. No entry may be on its way. May be repeated after an error.
+    pub(crate) fn remove(&self) -> io::Result<()> {
+        self.close();
+        assert!(
+            !self.positions(|it| it.has_reserved()),
+            "entries are on their way to {}",
+            self.id
+        );
+        self.attachments().iter().for_each(|it| it.close());
+        self.detach_closed()?;
+        essential(|| {
+            // A marker that a power loss brought back without its journal would look like a loss.
+            disk::sync_file_system(&disk::open_to_read(self.health.journals.directory())?)?;
+            self.health.journals.remove(self.id)
+        })
+    }
+
+    fn store(&self, some: &[Weak<Attachment>], durability: Durability) -> io::Result<()> {
+        let some = some.iter().filter_map(Weak::upgrade);
+        let due = Vec::from_iter(some.filter(|it| !it.pending().is_stored(durability)));
+        let is_write = durability == Durability::Written && !due.is_empty();
+        let _pending = is_write.then(|| self.disk.begin_write(Instant::now()));
+        self.on_threads(&due, durability, Attachment::store)
+    }
+
+    /// Makes a call that writes or syncs for each of them, also after an error.
+    fn on_threads(
+        &self,
+        all: &[Arc<Attachment>],
+        durability: Durability,
+        call: fn(&Attachment, Durability) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let (kind, per_thread_min) = match durability {
+            Durability::Written => (DiskCallKind::Write, WRITES_PER_THREAD_MIN),
+            Durability::Synced => (DiskCallKind::Sync, SYNCS_PER_THREAD_MIN),
+        };
+        let call_each = move |part: &[Arc<Attachment>]| {
+            part.iter()
+                .map(|it| call(it, durability))
+                .fold(Ok(()), Result::and)
+        };
+        let mut parts = all.chunks(all.len().div_ceil(THREADS_MAX).max(per_thread_min));
+        let own = parts.next().unwrap_or_default();
+        let start = |part: Vec<_>| disk::offload(self.disk, kind, move || call_each(&part));
+        let others = Vec::from_iter(parts.map(<[_]>::to_vec).map(start));
+        let result = call_each(own);
+        others
+            .into_iter()
+            .map(ring::block_on)
+            .fold(result, Result::and)
     }
 }
 

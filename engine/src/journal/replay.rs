@@ -4,14 +4,15 @@
 //! step: segments are completed, losses are reported, and then the markers, the mark in `meta.properties` and the
 //! journals are removed.
 
+pub(crate) mod contents;
 mod found;
 mod segment;
 
 pub(crate) use found::{has_journal, has_journals, markers_in};
 
-use super::format::{Contents, Entry};
-use super::{Durability, removed};
-use crate::directory::meta_properties::{self, MetaProperties};
+use super::Durability;
+use super::format::Entry;
+use crate::directory::meta_properties::{self, JournalMark, MetaProperties};
 use crate::directory::partition_files::INCOMPLETE;
 use crate::directory::{CLEAN_SHUTDOWN, RECOVERY_POINTS, checkpoint};
 use crate::disk::atomic_file;
@@ -21,10 +22,10 @@ use crate::segment::file_name::SegmentFileName;
 use crate::verify::Offsets;
 use crate::verify::layout::{name_of, refusal};
 use crate::{TopicPartition, disk, set_aside};
+use contents::{ByNumber, Contents};
 use found::{JournalFile, Marked, journals_in, logs_in, marked_for};
-use protocol::checksum::crc32c;
 use protocol::ids::Offset;
-use segment::{Copied, ends_at};
+use segment::{Copied, Copying, end_of, ends_at};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
@@ -41,7 +42,7 @@ pub struct Replayed {
     pub bytes: u64,
     /// What a damaged or missing file has cost.
     pub losses: Vec<Loss>,
-    must_sync: bool,
+    has_synced: bool,
     /// The logs that a loss without a partition may have hit, and what their writes had to survive.
     suspected: Vec<(PathBuf, Durability)>,
     /// The journals with batches that no segment has got.
@@ -105,35 +106,43 @@ pub fn replay_offline(
             "not a log directory: it has no meta.properties",
         ));
     }
+    change_offline(directory, || replay(directory, all, report))
+}
+
+/// Lets other brokers use a log directory again, once all directories of its node are replayed.
+pub fn unmark_offline(directory: &Path) -> io::Result<()> {
+    change_offline(directory, || MetaProperties::set_mark(directory, None))
+}
+
+fn change_offline<T>(directory: &Path, change: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     let _lock = Lock::take(directory, directory)?;
-    let replayed = replay(directory, all, report);
+    let files = [meta_properties::FILE, RECOVERY_POINTS].map(|it| directory.join(it));
+    let before = files.each_ref().map(|it| disk::metadata(it));
+    let changed = change();
     // The caller may be root.
-    let access = disk::metadata(directory)?;
-    let is_changed = !replayed
-        .as_ref()
-        .is_ok_and(|it| it.journals + it.losses.len() == 0);
-    for file in [meta_properties::FILE, RECOVERY_POINTS, removed::FILE].map(|it| directory.join(it))
-    {
-        if is_changed && disk::exists(&file)? {
-            disk::copy_access(&access, &file)?;
+    for (file, before) in files.iter().zip(before) {
+        if let Ok(before) = before
+            && disk::metadata(file)?.ino() != before.ino()
+        {
+            disk::copy_access(&before, file)?;
         }
     }
-    replayed
+    changed
 }
 
 /// The losses that a replay would report. None while a node changes the journals, whose files then seem to disagree.
 pub(crate) fn preview(directory: &Path, all: &[PathBuf]) -> io::Result<Vec<Loss>> {
-    let checksums = |journals: &[JournalFile]| {
-        let of = |it: &JournalFile| Ok((it.id, crc32c(&it.read()?)));
+    let ends = |journals: &[JournalFile]| {
+        let of = |it: &JournalFile| Ok((it.id, it.contents(&[])?.end));
         journals.iter().map(of).collect::<io::Result<Vec<_>>>()
     };
     let journals = journals_in(directory)?;
-    let before = checksums(&journals)?;
+    let before = ends(&journals)?;
     let marked = marked_for(directory, &journals, all)?;
     let mut losses = Replayed::of(directory, &journals, &marked, Mode::Preview)?.losses;
     if !losses.is_empty()
         && (marked_for(directory, &journals, all)?.len() != marked.len()
-            || checksums(&journals_in(directory)?)? != before)
+            || ends(&journals_in(directory)?)? != before)
     {
         losses.clear();
     }
@@ -156,7 +165,9 @@ pub(crate) fn require_at_start(directory: &Path, all: &[PathBuf]) -> io::Result<
 
 /// Replays the journals of a locked log directory if it has any, and logs the result.
 pub(crate) fn replay_at_start(directory: &Path, all: &[PathBuf]) -> io::Result<()> {
-    if !MetaProperties::has_journal_mark(directory)? && journals_in(directory)?.is_empty() {
+    if MetaProperties::mark(directory)? != Some(JournalMark::Here)
+        && journals_in(directory)?.is_empty()
+    {
         return Ok(());
     }
     let began = std::time::Instant::now();
@@ -186,7 +197,7 @@ fn replay(
     let mut replayed = Replayed::of(directory, &journals, &marked, Mode::Replay)?;
     lower_recovery_points(directory, &mut replayed.losses)?;
     replayed.losses.iter().for_each(report);
-    if replayed.must_sync {
+    if replayed.has_synced {
         sync_segments(directory, &marked)?;
     }
     for loss in &replayed.losses {
@@ -209,15 +220,12 @@ fn replay(
             false => atomic_file::remove(&marker)?,
         }
     }
-    if replayed.must_sync || !replayed.losses.is_empty() {
-        // A marker that outlasted its journal would look like a loss.
-        sync_segments(directory, &marked)?;
-    }
-    if replayed.losses.is_empty() && replayed.journals > 0 {
-        let whole = journals.iter().filter(|it| !it.is_kept);
-        removed::add(directory, &Vec::from_iter(whole.map(|it| it.id)));
-    }
-    MetaProperties::unmark_journal(directory)?;
+    // A marker that outlasted its journal would look like a loss.
+    sync_segments(directory, &marked)?;
+    // The other directories may still have journals.
+    let is_alone = all.iter().all(|it| it == directory);
+    let mark = MetaProperties::mark(directory)?.filter(|_| !is_alone);
+    MetaProperties::set_mark(directory, mark.map(|_| JournalMark::Elsewhere))?;
     let is_kept_now = |it: &JournalFile| replayed.kept.contains(&it.path);
     for journal in &journals {
         if is_kept_now(journal) {
@@ -247,17 +255,12 @@ impl Replayed {
             }
         }
         for it in marked.iter().filter(|it| it.lacks_journal(journals)) {
-            // A power loss can bring back the marker of a journal that the node has removed.
-            let durability = match removed::read(directory).contains(&it.marker.journal) {
-                true => Durability::Written,
-                false => Durability::Synced,
-            };
-            let loss = it.loss(("is missing", durability), &[], mode)?;
+            let loss = it.loss(("is missing", Durability::Synced), None, mode)?;
             replayed.losses.push(loss);
         }
         if marked.is_empty()
             && !has_journals(directory)?
-            && MetaProperties::has_journal_mark(directory)?
+            && MetaProperties::mark(directory)? == Some(JournalMark::Here)
         {
             let logs = logs_in(directory)?.into_iter();
             replayed.suspected = logs.map(|it| (it, Durability::Synced)).collect();
@@ -272,32 +275,36 @@ impl Replayed {
 
     /// Copies the entries of one journal. Returns whether it has batches that no segment has got.
     fn add(&mut self, journal: &JournalFile, marked: &[&Marked], mode: Mode) -> io::Result<bool> {
-        let file = journal.read()?;
-        let contents = journal.contents(&file, marked)?;
-        let mut by_number: BTreeMap<u32, Vec<Entry<'_>>> = BTreeMap::new();
-        for entry in &contents.entries {
-            by_number.entry(entry.number).or_default().push(*entry);
-        }
-        let earlier_losses = self.losses.len();
-        let was_removed = removed::read(journal.directory()).contains(&journal.id);
-        for it in marked {
-            let entries = (by_number.get(&it.marker.number)).map_or(&[][..], Vec::as_slice);
-            if !(was_removed && it.reaches_end_of(entries)?) {
-                self.add_segment(it, entries, &contents, mode)?;
-            }
-        }
+        let contents = journal.contents(marked)?;
         let numbers = BTreeSet::from_iter(marked.iter().map(|it| it.marker.number));
-        by_number.retain(|number, _| !numbers.contains(number) && !contents.is_released(*number));
-        by_number.retain(|_, entries| !entries.iter().all(|it| it.awaits_flush));
-        if !by_number.is_empty() && !journal.is_kept && !was_removed {
-            self.add_unmarked(journal, &by_number)?;
+        let mut copies = Vec::from_iter(marked.iter().map(|it| Copying::new(it)));
+        let mut unmarked = BTreeMap::new();
+        contents.for_each_part(|part| {
+            for it in &mut copies {
+                it.add(entries_in(part, it.marked.marker.number), mode)?;
+            }
+            for (number, entries) in part.iter().filter(|it| !numbers.contains(it.0)) {
+                if !journal.is_kept
+                    && !entries.iter().all(|it| it.awaits_flush)
+                    && !contents.is_released(*number)?
+                {
+                    let positions: &mut Vec<u32> = unmarked.entry(*number).or_default();
+                    positions.extend(entries.iter().map(|it| it.position.0));
+                }
+            }
+            Ok(())
+        })?;
+        let earlier_losses = self.losses.len();
+        self.add_losses(&copies, &contents, mode)?;
+        if !unmarked.is_empty() {
+            self.add_unmarked(journal, &unmarked)?;
         }
         if !contents.is_damaged && mode == Mode::Replay {
             // A repeated replay must not miss the markers that this one removes.
             super::files::release(&journal.path, contents.file_bytes, numbers)?;
         }
         self.journals += 1;
-        self.must_sync |= contents.is_synced;
+        self.has_synced |= contents.is_synced;
         let mut losses = self.losses[earlier_losses..].iter();
         Ok(losses.any(|it| it.offsets.as_ref().is_none_or(|it| !it.is_empty())))
     }
@@ -306,15 +313,15 @@ impl Replayed {
     fn add_unmarked(
         &mut self,
         journal: &JournalFile,
-        by_number: &BTreeMap<u32, Vec<Entry<'_>>>,
+        positions_by_number: &BTreeMap<u32, Vec<u32>>,
     ) -> io::Result<()> {
         let cause = format!(
             "it has batches for partitions whose directories or markers are gone ({} of them), and is kept in case they return",
-            by_number.len()
+            positions_by_number.len()
         );
         self.losses.push(Loss::unknown(&journal.path, cause));
-        let entries = by_number.values().flatten();
-        let positions = BTreeSet::from_iter(entries.map(|it| u64::from(it.position.0)));
+        let positions = positions_by_number.values().flatten();
+        let positions = BTreeSet::from_iter(positions.map(|it| u64::from(*it)));
         for log in logs_in(journal.directory())? {
             if markers_in(&log)?.is_empty() && ends_at(&log, &positions)? {
                 self.suspected.push((log, Durability::Written));
@@ -323,43 +330,63 @@ impl Replayed {
         Ok(())
     }
 
-    fn add_segment(
-        &mut self,
-        marked: &Marked,
-        entries: &[Entry<'_>],
-        of: &Contents<'_>,
-        mode: Mode,
-    ) -> io::Result<()> {
-        let journal = marked.marker.journal;
-        let mut refuse = |cause| {
-            self.losses.push(Loss::unknown(&marked.directory, cause));
-            Ok(())
-        };
-        let state = match marked.copy(entries, mode, &mut self.bytes)? {
-            Copied::UpToOtherRecords => {
-                return refuse(format!(
-                    "another broker has continued this log without the journal {journal}"
-                ));
-            }
-            Copied::NoneOfOtherTopic => {
-                return refuse(format!(
-                    "the journal {journal} is of another topic with this name, and is not replayed"
-                ));
-            }
-            _ if of.is_damaged && of.is_synced => "is damaged",
-            _ if of.is_damaged => "is damaged, or incomplete after a power loss",
-            Copied::UpToGap => "continues after the end of the segment",
-            Copied::All => return Ok(()),
-        };
-        // Every journal is synced once, with its first record.
-        let durability = match of.is_synced || of.file_bytes == 0 {
-            true => Durability::Synced,
-            false => Durability::Written,
-        };
-        let loss = marked.loss((state, durability), entries, mode)?;
-        self.losses.push(loss);
+    /// Reports what the segments did not get, with the intact batches that follow it.
+    fn add_losses(&mut self, copies: &[Copying<'_>], of: &Contents, mode: Mode) -> io::Result<()> {
+        let mut losses = Vec::new();
+        for it in copies {
+            self.bytes += it.bytes;
+            losses.extend(loss_of(it, of, mode)?.map(|loss| (it.marked.marker.number, loss)));
+        }
+        if losses.iter().any(|(_, it)| it.offsets.is_some()) {
+            of.for_each_part(|part| {
+                for (number, loss) in &mut losses {
+                    let Some(offsets) = &loss.offsets else {
+                        continue;
+                    };
+                    let later = entries_in(part, *number)
+                        .iter()
+                        .filter(|it| end_of(&[**it]) > Some(offsets.start));
+                    later.for_each(|it| loss.later_batches.extend_from_slice(it.batches));
+                }
+                Ok(())
+            })?;
+        }
+        self.losses.extend(losses.into_iter().map(|it| it.1));
         Ok(())
     }
+}
+
+fn entries_in<'a, 'b>(part: &'a ByNumber<'b>, number: u32) -> &'a [Entry<'b>] {
+    part.get(&number).map_or(&[], Vec::as_slice)
+}
+
+fn loss_of(copying: &Copying<'_>, of: &Contents, mode: Mode) -> io::Result<Option<Loss>> {
+    let (marked, journal) = (copying.marked, copying.marked.marker.journal);
+    let refuse = |cause| Ok(Some(Loss::unknown(&marked.directory, cause)));
+    let state = match copying.copied {
+        Copied::UpToOtherRecords => {
+            return refuse(format!(
+                "another broker has continued this log without the journal {journal}"
+            ));
+        }
+        Copied::NoneOfOtherTopic => {
+            return refuse(format!(
+                "the journal {journal} is of another topic with this name, and is not replayed"
+            ));
+        }
+        _ if of.is_damaged && of.is_synced => "is damaged",
+        _ if of.is_damaged => "is damaged, or incomplete after a power loss",
+        Copied::UpToGap => "continues after the end of the segment",
+        Copied::All | Copied::UpToUnflushed => return Ok(None),
+    };
+    // Every journal is synced once, with its first record.
+    let durability = match of.is_synced || of.file_bytes == 0 {
+        true => Durability::Synced,
+        false => Durability::Written,
+    };
+    marked
+        .loss((state, durability), copying.end_offset, mode)
+        .map(Some)
 }
 
 impl Loss {

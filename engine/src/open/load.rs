@@ -134,6 +134,9 @@ impl Log {
         }
         log.has_lost_journal = leftover_files::remove_markers(&log, &markers)
             .map_err(LogOpenError::at(&log.directory))?;
+        if (log.health.journals.disk()).is_some_and(|it| it != log.disk()) {
+            tracing::info!(directory = %log.directory.display(), "this log uses no journal, since it is on another file system than its log directory");
+        }
         Ok(log)
     }
 }

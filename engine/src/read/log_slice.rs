@@ -45,6 +45,6 @@ impl LogSlice {
     pub async fn bytes(&self) -> io::Result<PooledBuffer> {
         let len = self.len as usize;
         let buffer = PooledBuffer::with_capacity(len);
-        disk::read_in_ring(&self.file, buffer, len, self.position).await
+        disk::read_async(&self.file, buffer, len, self.position).await
     }
 }

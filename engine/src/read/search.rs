@@ -67,7 +67,7 @@ pub(super) async fn find(
             BatchHeaderWalkStep::Want(position, bytes) => {
                 let buffer = PooledBuffer::with_capacity(bytes);
                 let position = u64::from(position.0);
-                let block = disk::read_in_ring(file, buffer, bytes, position).await?;
+                let block = disk::read_async(file, buffer, bytes, position).await?;
                 walk.scan_block(&block, &wanted)
                     .map_err(|what| disk::invalid(file, what))?
             }

@@ -83,7 +83,7 @@ impl DelayedFileRemoval {
             ))
             .await;
         }
-        disk::offload(on, DiskCallKind::LowPriority, move || self.run_blocking()).await;
+        disk::offload(on, DiskCallKind::Removal, move || self.run_blocking()).await;
     }
 
     /// Like [`DelayedFileRemoval::run`], on the given threads.

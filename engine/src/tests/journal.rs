@@ -1,4 +1,4 @@
-//! Logs that write through small journals, with the steps of a shard made one at a time.
+//! Logs that write through small journals, with the steps of two shards and of the journals' threads made one at a time.
 
 mod cases;
 mod copies;
@@ -10,13 +10,16 @@ mod verify;
 use super::world::{Stop, World, keyed};
 use super::*;
 use crate::append::flush::LogFlushScope;
-use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
+use crate::directory::meta_properties::{JournalMark, MetaProperties, MetaPropertiesVersion};
 use crate::journal::Durability::{self, Synced, Written};
 use crate::journal::passes::Pace;
-use crate::journal::writer::Journal;
-use crate::journal::{Limits, Replayed, Setting, replay_offline};
+use crate::journal::sender::Sender;
+use crate::journal::shared::Journal;
+use crate::journal::writer::Writer;
+use crate::journal::{Limits, Replayed, Setting, configure, replay_offline, unmark_offline};
 use crate::{LogWriteResult, PlannedLogWrite};
 use protocol::ids::BrokerId;
+use std::cell::RefCell;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -33,7 +36,64 @@ const AT_ONCE: Pace = Pace {
 
 struct Shard {
     logs: Vec<Log>,
-    journals: Vec<Rc<Journal>>,
+    journals: Vec<Rc<Open>>,
+}
+
+/// A journal with its writer, and the senders of two shards.
+struct Open {
+    journal: std::sync::Arc<Journal>,
+    writer: RefCell<Writer>,
+    senders: [Rc<Sender>; 2],
+}
+
+impl Open {
+    fn create(log: &Log, limits: Limits) -> std::io::Result<Rc<Self>> {
+        let writer = Writer::create(&log.health, durability_of(log), limits)?;
+        let journal = writer.journal.clone();
+        let senders = [(); 2].map(|()| Rc::new(Sender::new(journal.clone())));
+        let writer = RefCell::new(writer);
+        Ok(Rc::new(Self {
+            journal,
+            writer,
+            senders,
+        }))
+    }
+
+    /// The sender of the log with this index, if it has got room for the log's queued appends.
+    fn sender_for(&self, at: usize, log: &Log) -> Option<Rc<Sender>> {
+        Some(self.senders[at % 2].clone()).filter(|it| it.reserve(log.queue.bytes()))
+    }
+
+    /// Writes what the shards have added.
+    fn end_turn(&self) {
+        let waker = std::task::Waker::noop();
+        self.senders.iter().for_each(|it| it.submit(waker));
+        (self.senders.iter()).for_each(|_| self.writer.borrow_mut().write_queued());
+        self.senders.iter().for_each(|it| it.complete(waker, drop));
+    }
+}
+
+impl std::ops::Deref for Open {
+    type Target = Journal;
+
+    fn deref(&self) -> &Journal {
+        &self.journal
+    }
+}
+
+fn turn_on(world: &mut World) -> Result<(), Stop> {
+    configure(&[world.directory()], Setting::Auto);
+    world
+        .directory()
+        .health()
+        .journals
+        .disk()
+        .map(drop)
+        .ok_or(Stop)
+}
+
+fn is_marked(world: &World) -> bool {
+    MetaProperties::mark(world.root.path()).unwrap() == Some(JournalMark::Here)
 }
 
 impl Shard {
@@ -48,7 +108,7 @@ impl Shard {
         };
         world.open()?;
         world.step(|it| it.directory().write_identity(&identity))?;
-        world.step(|it| it.directory().configure_journals(Setting::Auto))?;
+        turn_on(world)?;
         let mut shard = Self {
             logs: topics
                 .iter()
@@ -65,16 +125,15 @@ impl Shard {
         for log in &self.logs {
             let durability = durability_of(log);
             if self.journal(durability).is_none() {
-                let created = world.step(|_| log.health.journals.create(durability, LIMITS))?;
-                world.step(|_| log.health.journals.check(created.id, LIMITS))?;
-                let journal = Journal::new(created, durability, LIMITS, log.health.clone());
-                self.journals.push(Rc::new(journal));
+                let journal = world.step(|_| Open::create(log, LIMITS))?;
+                world.step(|_| log.health.journals.check(&journal))?;
+                self.journals.push(journal);
             }
         }
         Ok(())
     }
 
-    fn journal(&self, durability: Durability) -> Option<Rc<Journal>> {
+    fn journal(&self, durability: Durability) -> Option<Rc<Open>> {
         self.journals
             .iter()
             .find(|it| it.durability == durability)
@@ -107,18 +166,18 @@ impl Shard {
         let append = keyed((time % 3) as u8, time);
         for at in 0..self.logs.len() {
             let journal = self.journal(durability_of(&self.logs[at]));
-            let journal = journal.filter(|it| is_small(at) && it.has_room(append.batches.len()));
             self.logs[at].enqueue(append.clone()).map_err(|_| Stop)?;
-            writes.push(self.logs[at].plan_write(NOW, journal).unwrap());
+            let sender = journal
+                .filter(|_| is_small(at))
+                .and_then(|it| it.sender_for(at, &self.logs[at]));
+            writes.push(self.logs[at].plan_write(NOW, sender).unwrap());
         }
         let mut errors = Vec::new();
         for (log, write) in self.logs.iter_mut().zip(writes) {
-            // One journal at a time, so that the calls have the same order in each run.
             let journal = self
                 .journals
                 .iter()
                 .find(|it| it.durability == durability_of(log));
-            let journal = journal.filter(|_| log.in_flight.as_ref().unwrap().journal.is_some());
             let written = run_beside(journal, write);
             let (offset, mut done) = (log.log_end_offset().0, Vec::new());
             log.finish_write(written, &mut done);
@@ -142,26 +201,25 @@ impl Shard {
             .iter()
             .filter(|it| durability == Written || it.durability == Synced)
         {
-            world.step(|_| run(journal.pass(durability, AT_ONCE)))?;
-            world.step(|_| run(journal.detach_closed()))?;
+            world.step(|_| journal.pass_if_grown(durability, AT_ONCE, Duration::ZERO))?;
+            world.step(|_| journal.note_position(0))?;
+            world.step(|_| journal.detach_closed())?;
         }
         Ok(())
     }
 
     fn remove_journals(&mut self, world: &mut World) -> Result<(), Stop> {
         let mut all = self.journals.drain(..);
-        all.try_for_each(|it| world.step(|_| run(it.remove())))
+        all.try_for_each(|it| world.step(|_| it.remove()))
     }
 }
 
 /// Runs a write, and what the shard does for the journal meanwhile.
-fn run_beside(journal: Option<&Rc<Journal>>, write: PlannedLogWrite) -> LogWriteResult {
+fn run_beside(journal: Option<&Rc<Open>>, write: PlannedLogWrite) -> LogWriteResult {
     run(async {
         let mut write = write.start();
         std::future::poll_fn(|context| {
-            journal
-                .inspect(|it| it.submit())
-                .inspect(|it| it.complete(context, drop));
+            journal.inspect(|it| it.end_turn());
             Pin::new(&mut write).poll(context)
         })
         .await
@@ -225,9 +283,8 @@ pub(super) fn verify_and_replay(world: &mut World) -> Result<(), Stop> {
 }
 
 pub(super) fn replay_by_command(world: &mut World) -> Result<(), Stop> {
-    world
-        .step(|it| replay_offline(it.root.path(), &[], &mut |_| {}))
-        .map(drop)
+    world.step(|it| replay_offline(it.root.path(), &[], &mut |_| {}))?;
+    world.step(|it| unmark_offline(it.root.path()))
 }
 
 fn flip(file: &Path, at: usize) {

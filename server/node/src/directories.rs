@@ -311,11 +311,13 @@ impl LogDirectories {
 
     /// Decides which directories may have journals, before their logs are loaded. Blocking.
     pub fn configure_journals(&self, setting: engine::journal::Setting) {
-        for n in (0..self.for_partitions).filter(|n| self.is_usable(*n)) {
-            if let Err(error) = self.all[n].configure_journals(setting) {
-                tracing::warn!(%error, "a log directory gets no journal until the next start");
-            }
-        }
+        let usable = (0..self.for_partitions).filter(|n| self.is_usable(*n));
+        engine::journal::configure(&Vec::from_iter(usable.map(|n| &self.all[n])), setting);
+    }
+
+    /// Removes the journals, after all logs are closed. Blocking.
+    pub fn stop_journals(&self) {
+        engine::journal::stop(&self.all);
     }
 
     /// The state of the directory with this index.

@@ -28,8 +28,9 @@ pub use error::{Error, ErrorKind, Result};
 pub use format::key::{ObjectName, Suffix};
 pub use format::manifest::{Indexes, Manifest};
 pub use read::{Aborted, Batches, ReadRequest, SEGMENTS_AHEAD};
+pub use ring::block_on;
 pub use store::{LogState, Statistics, Store};
-pub use worker::{block_on, in_parallel};
+pub use worker::in_parallel;
 pub use write::pace::Demand;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

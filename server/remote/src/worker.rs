@@ -1,10 +1,6 @@
 //! Runs futures on a thread of the store, for callers on any executor.
 
 use std::io;
-use std::pin::pin;
-use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
-use std::thread::Thread;
 
 use futures_util::StreamExt;
 use tokio::runtime::{Builder, Handle};
@@ -97,22 +93,4 @@ pub async fn in_parallel<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec
         .buffered(PARALLEL_MAX)
         .collect()
         .await
-}
-
-/// Waits for a future of the store on a thread without an executor.
-pub fn block_on<T>(future: impl Future<Output = T>) -> T {
-    struct Unpark(Thread);
-    impl Wake for Unpark {
-        fn wake(self: Arc<Self>) {
-            self.0.unpark();
-        }
-    }
-    let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
-    let mut future = pin!(future);
-    loop {
-        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
-            Poll::Ready(output) => return output,
-            Poll::Pending => std::thread::park(),
-        }
-    }
 }

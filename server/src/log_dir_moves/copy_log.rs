@@ -433,7 +433,7 @@ async fn put_in_place(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<(), Lo
     shard.node.directories.forget(from);
     ring::spawn(async move {
         let disk = old.disk();
-        disk.offload(DiskCallKind::LowPriority, || drop(old)).await;
+        disk.offload(DiskCallKind::Removal, || drop(old)).await;
         removal.run().await;
     });
     Ok(())

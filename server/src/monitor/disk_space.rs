@@ -47,14 +47,16 @@ impl DiskSpaceByLogDir {
             for (series, value) in [
                 (MetricSeries::VerifiedBytes, &health.verified_bytes),
                 (MetricSeries::DamagedSegments, &health.damaged_segments),
-                (MetricSeries::JournalSizeBytes, &journals.size_bytes),
-                (MetricSeries::JournalUsedBytes, &journals.used_bytes),
-                (MetricSeries::JournalPendingBytes, &journals.pending_bytes),
                 (MetricSeries::JournalEntries, &journals.entries),
+                (MetricSeries::JournalWrites, &journals.writes),
                 (MetricSeries::JournalOverflows, &journals.overflows),
             ] {
                 samples.add(series, &labels, value.load(Relaxed));
             }
+            let [size, used, pending] = journals.size_used_and_pending_bytes();
+            samples.add(MetricSeries::JournalSizeBytes, &labels, size);
+            samples.add(MetricSeries::JournalUsedBytes, &labels, used);
+            samples.add(MetricSeries::JournalPendingBytes, &labels, pending);
             let set_aside = health.set_aside.bytes_by_partition();
             let set_aside: u64 = set_aside.iter().map(|(_, bytes)| bytes).sum();
             samples.add(MetricSeries::SetAsideBytes, &labels, set_aside);

@@ -165,7 +165,9 @@ impl NodeHealthAndMetricsSource {
             self.log_load_progress().remaining(),
         );
         let io = match self.kernel_interface.get() {
-            Some(KernelIoInterfaceKind::IoUring) => "io_uring",
+            Some(KernelIoInterfaceKind::IoUring | KernelIoInterfaceKind::IoUringWithinLimits) => {
+                "io_uring"
+            }
             Some(KernelIoInterfaceKind::Epoll) => "epoll",
             None => "",
         };

@@ -16,11 +16,13 @@ pub fn choose(
         Some(KernelIoInterfaceKind::IoUring) => {
             KernelIoInterfaceKind::probe_io_uring().map(|_| None)?
         }
-        None => KernelIoInterfaceKind::probe_io_uring().err(),
+        Some(KernelIoInterfaceKind::IoUringWithinLimits) | None => {
+            KernelIoInterfaceKind::probe_io_uring().err()
+        }
     };
     let Some(rejection) = rejection else {
         tracing::info!("io=io_uring");
-        return Ok(KernelIoInterfaceKind::IoUring);
+        return Ok(wanted.unwrap_or(KernelIoInterfaceKind::IoUringWithinLimits));
     };
     tracing::warn!("io=epoll, because io_uring cannot be used: {rejection}");
     Ok(KernelIoInterfaceKind::Epoll)

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use client::terminal::single_line;
-use engine::journal::{replay_offline, require_journals};
+use engine::journal::{replay_offline, require_journals, unmark_offline};
 
 use super::Status;
 
@@ -38,5 +38,6 @@ pub(super) fn run(options: &Options, out: &mut dyn Write) -> io::Result<Status> 
         let line = format!("{}: {}", directory.display(), replayed?);
         writeln!(out, "{}", single_line(&line))?;
     }
+    (options.directories.iter()).try_for_each(|it| unmark_offline(it))?;
     Ok(status)
 }

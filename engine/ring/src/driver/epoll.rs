@@ -9,7 +9,7 @@ mod file_calls;
 mod socket;
 
 use super::IoDriverWaitTimeout;
-use super::syscall::{Syscall, read_if_cached};
+use super::syscall::Syscall;
 use crate::descriptor::{SharedFd, owned_or_errno};
 use crate::in_flight::IoOperationKey;
 use crate::uring_setup::UringSetupError;
@@ -67,10 +67,7 @@ impl EpollDriver {
             Syscall::Accept { .. } | Syscall::Receive { .. } | Syscall::WaitReady { .. } => {
                 self.try_or_park(key, descriptor, call)
             }
-            _ => read_if_cached(descriptor, call).or_else(|| {
-                self.file_calls.add(key, descriptor, call);
-                None
-            }),
+            Syscall::Write { .. } => return self.file_calls.add(key, descriptor, call),
         };
         self.completions.extend(outcome.map(|result| (key, result)));
     }

@@ -8,13 +8,13 @@
 mod chains;
 
 use super::IoDriverWaitTimeout;
-use super::syscall::{Syscall, read_if_cached};
+use super::syscall::Syscall;
 use crate::affinity;
 use crate::descriptor::SharedFd;
 use crate::in_flight::IoOperationKey;
 use crate::uring_setup::{UringSetupError, UringTaskWorkMode, set_up};
-use chains::DiskOperationQueues;
-use io_uring::types::{Fd, FsyncFlags, SubmitArgs, Timespec};
+use chains::WriteQueues;
+use io_uring::types::{Fd, SubmitArgs, Timespec};
 use io_uring::{EnterFlags, IoUring, Probe, opcode, squeue};
 use std::collections::VecDeque;
 use std::os::fd::RawFd;
@@ -35,8 +35,7 @@ const POLL_FIRST: u16 = 1;
 pub(super) struct UringDriver {
     ring: IoUring,
     supports_poll_first: bool,
-    chains: DiskOperationQueues,
-    chain_head: squeue::Entry,
+    chains: WriteQueues,
     /// Results that needed no operation of the ring.
     immediate: VecDeque<(IoOperationKey, i32)>,
     /// Operations that did not fit into the queue because the kernel accepts no more until its
@@ -59,16 +58,10 @@ impl UringDriver {
         let _ = ring
             .submitter()
             .register_iowq_max_workers(&mut [WORKERS_MAX, 0]);
-        let mut chain_head = opcode::Nop::new().build().user_data(IGNORED);
-        if ring.params().is_feature_skip_cqe_on_success() {
-            // Its completion would begin a turn with nothing to do.
-            chain_head = chain_head.flags(squeue::Flags::SKIP_SUCCESS);
-        }
         let driver = Self {
-            chain_head,
             supports_poll_first: supports_poll_first(&ring),
             ring,
-            chains: DiskOperationQueues::default(),
+            chains: WriteQueues::default(),
             immediate: VecDeque::new(),
             backlog: VecDeque::new(),
             notifier,
@@ -91,12 +84,9 @@ impl UringDriver {
     pub(super) fn submit(&mut self, key: IoOperationKey, descriptor: &SharedFd, call: Syscall) {
         let entry = entry(Fd(descriptor.raw()), call, self.supports_poll_first);
         let entry = entry.user_data(key.user_data());
-        let Some(disk) = descriptor.disk() else {
-            return self.push(entry);
-        };
-        match read_if_cached(descriptor, call) {
-            Some(result) => self.immediate.push_back((key, result)),
-            None => self.chains.add(disk, call.work(), key, entry),
+        match descriptor.disk() {
+            Some(disk) => self.chains.add(disk, key, entry),
+            None => self.push(entry),
         }
     }
 
@@ -214,7 +204,9 @@ impl UringDriver {
             if room < CHAIN_ENTRIES_MIN {
                 return;
             }
-            self.chains.take_next(room, &self.chain_head, |entry| {
+            // With `SKIP_SUCCESS` on the head, the writes of a chain that the kernel rejects would have no completions.
+            let head = opcode::Nop::new().build().user_data(IGNORED);
+            self.chains.take_next(room, &head, |entry| {
                 // SAFETY: as in `try_push`.
                 unsafe { queue.push(&entry) }.expect("the chain fits");
             });
@@ -275,16 +267,7 @@ fn entry(fd: Fd, call: Syscall, supports_poll_first: bool) -> squeue::Entry {
         Syscall::Accept { name, len } => opcode::Accept::new(fd, name, len)
             .flags(libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK)
             .build(),
-        Syscall::Allocate { mode, offset, len } => opcode::Fallocate::new(fd, len)
-            .offset(offset)
-            .mode(mode)
-            .build(),
         Syscall::Connect { name, len } => opcode::Connect::new(fd, name, len).build(),
-        Syscall::Read {
-            into,
-            len,
-            position,
-        } => opcode::Read::new(fd, into, len).offset(position).build(),
         Syscall::Receive {
             into,
             len,
@@ -294,7 +277,6 @@ fn entry(fd: Fd, call: Syscall, supports_poll_first: bool) -> squeue::Entry {
             let flags = if polls_first { POLL_FIRST } else { 0 };
             opcode::Recv::new(fd, into, len).ioprio(flags).build()
         }
-        Syscall::SyncData => opcode::Fsync::new(fd).flags(FsyncFlags::DATASYNC).build(),
         Syscall::WaitReady { events } => opcode::PollAdd::new(fd, events as u32).build(),
         Syscall::Write {
             vectors,
@@ -313,10 +295,6 @@ fn entry(fd: Fd, call: Syscall, supports_poll_first: bool) -> squeue::Entry {
             position,
         } => opcode::Writev::new(fd, vectors, count)
             .offset(position)
-            .build(),
-        Syscall::WriteBack { offset, len } => opcode::SyncFileRange::new(fd, len)
-            .offset(offset)
-            .flags(libc::SYNC_FILE_RANGE_WRITE)
             .build(),
     }
 }

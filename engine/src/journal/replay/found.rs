@@ -1,9 +1,9 @@
 //! Finds the journals and the markers that a replay needs. Blocking.
 
+use super::contents::Contents;
 use crate::directory::METADATA_TOPIC;
 use crate::disk::atomic_file;
-use crate::disk::error::invalid_file;
-use crate::journal::format::{Contents, JournalId, Marker};
+use crate::journal::format::{JournalId, Marker};
 use crate::verify::layout::{list, name_of, partitions_in};
 use crate::{PartitionDirectoryKind, TopicPartition, disk};
 use protocol::ids::Uuid;
@@ -35,21 +35,10 @@ impl JournalFile {
         self.path.parent().expect("it was listed in a directory")
     }
 
-    pub(super) fn read(&self) -> io::Result<Vec<u8>> {
-        disk::read(&self.path)
-    }
-
-    /// `marked` are its markers, which were read before `file`.
-    pub(super) fn contents<'a>(
-        &self,
-        file: &'a [u8],
-        marked: &[&Marked],
-    ) -> io::Result<Contents<'a>> {
-        let mut contents = Contents::of(self.id, file).map_err(|version| {
-            let what = format!("a later release has written this journal, with version {version}");
-            invalid_file(&self.path, what)
-        })?;
-        marked.iter().for_each(|it| contents.require(it.reached));
+    /// `marked` are its markers, which were read before. Only they can show that its last records are missing.
+    pub(super) fn contents(&self, marked: &[&Marked]) -> io::Result<Contents> {
+        let mut contents = Contents::read(&self.path, self.id)?;
+        contents.is_damaged |= marked.iter().any(|it| contents.end < it.reached);
         Ok(contents)
     }
 
@@ -104,19 +93,21 @@ pub(super) fn marked_for(
     journals: &[JournalFile],
     all: &[PathBuf],
 ) -> io::Result<Vec<Marked>> {
-    let mut marked = marked_in(directory)?;
-    let is_own = |it: &Marked| journals.iter().any(|own| it.is_of(own));
+    let is_own = |id: JournalId| journals.iter().any(|own| own.id == id);
+    let (mut marked, mut elsewhere) = (Vec::new(), Vec::new());
     for other in all.iter().filter(|it| *it != directory) {
         // What a directory that cannot be read may have is reported as gone.
-        let elsewhere = journals_in(other).unwrap_or_default();
-        let is_copy = elsewhere
-            .iter()
-            .any(|it| journals.iter().any(|own| own.id == it.id));
+        let found = journals_in(other).unwrap_or_default();
+        let is_copy = found.iter().any(|it| is_own(it.id));
         if !is_copy {
-            marked.retain(|it| !elsewhere.iter().any(|journal| it.is_of(journal)));
-            marked.extend(marked_in(other).into_iter().flatten().filter(is_own));
+            elsewhere.extend(found);
+            let markers = marked_in(other).into_iter().flatten();
+            marked.extend(markers.filter(|it| is_own(it.marker.journal)));
         }
     }
+    // After the journals, because the replay of another directory removes its markers first.
+    let here = marked_in(directory)?.into_iter();
+    marked.extend(here.filter(|it| it.lacks_journal(&elsewhere)));
     Ok(marked)
 }
 

@@ -22,10 +22,26 @@ use std::path::Path;
 /// No batch begins with these.
 const ZEROES: [u8; 32] = [0; 32];
 
+/// The copying into one segment, which gets its entries in parts.
+pub(super) struct Copying<'a> {
+    pub(super) marked: &'a Marked,
+    pub(super) copied: Copied,
+    /// The size of what was copied.
+    pub(super) bytes: u64,
+    /// The offset after the last entry so far, whether that was copied or not.
+    pub(super) end_offset: Option<Offset>,
+    /// The end of the copied entries in the segment. A preview has not written them.
+    end: Option<u64>,
+    /// The base offset of the segment after it, which is looked up with the first entry.
+    next_segment: Option<Offset>,
+}
+
 /// How far the entries were copied.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Copied {
-    /// All that can have been acknowledged.
     All,
+    /// Up to a gap, after which no entry can have been acknowledged.
+    UpToUnflushed,
     UpToGap,
     UpToOtherRecords,
     /// The marker is left from a topic that had this name.
@@ -36,51 +52,70 @@ impl Copied {
     /// There is a gap before these entries.
     fn up_to(rest: &[Entry<'_>]) -> Self {
         match rest.iter().all(|it| it.awaits_flush) {
-            true => Self::All,
+            true => Self::UpToUnflushed,
             false => Self::UpToGap,
         }
     }
 }
 
-impl Marked {
-    /// Adds the size of what it writes to `bytes`.
-    pub(super) fn copy(
-        &self,
-        entries: &[Entry<'_>],
-        mode: Mode,
-        bytes: &mut u64,
-    ) -> io::Result<Copied> {
-        let Some(end_offset) = end_of(entries) else {
-            return Ok(Copied::All);
-        };
-        if self.is_of_other_topic()? {
-            return Ok(Copied::NoneOfOtherTopic);
+impl<'a> Copying<'a> {
+    pub(super) fn new(marked: &'a Marked) -> Self {
+        Self {
+            marked,
+            copied: Copied::All,
+            bytes: 0,
+            end_offset: None,
+            end: None,
+            next_segment: None,
         }
-        let Some(file) = self.open_segment(mode)? else {
+    }
+
+    /// Takes its next entries.
+    pub(super) fn add(&mut self, entries: &[Entry<'_>], mode: Mode) -> io::Result<()> {
+        let Some(end_offset) = end_of(entries) else {
+            return Ok(());
+        };
+        if self.end_offset.replace(end_offset).is_none() {
+            let bases = segments_in(&self.marked.directory)?;
+            self.next_segment = bases.filter(|it| *it > self.marked.marker.segment).min();
+            if self.marked.is_of_other_topic()? {
+                self.copied = Copied::NoneOfOtherTopic;
+            }
+        }
+        self.copied = match self.copied {
+            Copied::All => self.copy(entries, mode)?,
+            Copied::UpToUnflushed => Copied::up_to(entries),
+            ended => ended,
+        };
+        Ok(())
+    }
+
+    fn copy(&mut self, entries: &[Entry<'_>], mode: Mode) -> io::Result<Copied> {
+        let Some(file) = self.marked.open_segment(mode)? else {
             return Ok(Copied::up_to(entries));
         };
-        if self.has_next_segment_before(end_offset)? {
+        if self.next_segment.is_some() && self.next_segment < self.end_offset {
             return Ok(Copied::UpToOtherRecords);
         }
         let end = |it: &Entry<'_>| u64::from(it.position.0) + it.batches.len() as u64;
-        let mut copied = 0;
+        let (base, mut copied) = (self.marked.marker.segment, 0);
         for run in entries.chunk_by(|one, next| end(one) == u64::from(next.position.0)) {
-            let position = u64::from(run[0].position.0);
-            let Some(rest) = disk::length(&file)?.checked_sub(position) else {
-                return Ok(Copied::up_to(&entries[copied..]));
-            };
+            let (position, length) = (u64::from(run[0].position.0), disk::length(&file)?);
             let batches = Vec::from_iter(run.iter().map(|it| it.batches)).concat();
-            let mut stored = vec![0; batches.len().min(rest as usize)];
+            let mut stored = vec![0; batches.len().min(length.saturating_sub(position) as usize)];
             disk::read_exact_at(&file, &mut stored, position)?;
-            let is_in_zeroes = stored.starts_with(&ZEROES);
-            if is_in_zeroes && batches_end(&file, self.marker.segment, position)? < position {
+            if self.end != Some(position)
+                && (length < position
+                    || (stored.starts_with(&ZEROES)
+                        && batches_end(&file, base, position)? < position))
+            {
                 return Ok(Copied::up_to(&entries[copied..]));
             }
             // A power loss leaves zeroes, and on some file systems other bytes that are no batches.
             let differs = |(stored, own): (&u8, &u8)| stored != own && *stored != 0;
             if !batches.starts_with(&stored)
                 && let Some(at) = stored.iter().zip(&batches).position(differs)
-                && position + (at as u64) < u64::from(intact_end(&file, self.marker.segment)?.0.0)
+                && position + (at as u64) < u64::from(intact_end(&file, base)?.0.0)
             {
                 return Ok(Copied::UpToOtherRecords);
             }
@@ -88,17 +123,20 @@ impl Marked {
                 // Also what the page cache has: its sync may have failed.
                 disk::write_at(&file, &batches, position)?;
             }
-            *bytes += batches.len() as u64;
+            self.bytes += batches.len() as u64;
+            self.end = Some(position + batches.len() as u64);
             copied += run.len();
         }
         Ok(Copied::All)
     }
+}
 
-    /// Only the completed segment shows the offsets.
+impl Marked {
+    /// Only the completed segment shows the offsets. The journal's entries for it reach `end_offset`.
     pub(super) fn loss(
         &self,
         (state_of_journal, durability): (&str, Durability),
-        entries: &[Entry<'_>],
+        end_offset: Option<Offset>,
         mode: Mode,
     ) -> io::Result<Loss> {
         let cause = format!("the journal {} {state_of_journal}", self.marker.journal);
@@ -109,9 +147,7 @@ impl Marked {
                 Some(file) => intact_end(&file, self.marker.segment)?.1,
                 None => self.marker.segment,
             };
-            loss.offsets = Some(end..end_of(entries).unwrap_or(end));
-            let later = entries.iter().filter(|it| end_of(&[**it]) > Some(end));
-            loss.later_batches = Vec::from_iter(later.map(|it| it.batches)).concat();
+            loss.offsets = Some(end..end_offset.unwrap_or(end));
         }
         Ok(loss)
     }
@@ -123,24 +159,6 @@ impl Marked {
             read => read?,
         };
         Ok((self.topic_id.zip(present)).is_some_and(|(own, present)| !is_same_topic(own, present)))
-    }
-
-    /// Whether the log continues up to the end of these entries without them.
-    pub(super) fn reaches_end_of(&self, entries: &[Entry<'_>]) -> io::Result<bool> {
-        let Some(end) = end_of(entries) else {
-            return Ok(true);
-        };
-        if segments_in(&self.directory)?.any(|base| base >= end) {
-            return Ok(true);
-        }
-        match self.open_segment(Mode::Preview)? {
-            Some(file) => Ok(intact_end(&file, self.marker.segment)?.1 >= end),
-            None => Ok(false),
-        }
-    }
-
-    fn has_next_segment_before(&self, end: Offset) -> io::Result<bool> {
-        Ok(segments_in(&self.directory)?.any(|base| base > self.marker.segment && base < end))
     }
 
     fn open_segment(&self, mode: Mode) -> io::Result<Option<File>> {
@@ -156,7 +174,7 @@ impl Marked {
 }
 
 /// The offset after the last batch.
-fn end_of(entries: &[Entry<'_>]) -> Option<Offset> {
+pub(super) fn end_of(entries: &[Entry<'_>]) -> Option<Offset> {
     Some(
         SliceBatch::all(entries.last()?.batches)
             .last()?

@@ -63,6 +63,19 @@ fn a_synced_entry_needs_no_flush() {
 }
 
 #[test]
+fn one_write_takes_the_entries_of_two_shards() {
+    let world = &mut World::new();
+    let mut shard = Shard::start(world, &["large", "written"]).unwrap();
+    shard.remove_journals(world).unwrap();
+    (shard.journals).push(Open::create(&shard.logs[0], Limits::of(Written)).unwrap());
+    shard.turns(world, 4).unwrap();
+    let totals = &shard.logs[0].health.journals;
+    let counts =
+        [&totals.writes, &totals.entries].map(|it| it.load(std::sync::atomic::Ordering::Relaxed));
+    assert_eq!(counts, [3, 6]);
+}
+
+#[test]
 fn pending_batches_are_read_from_memory() {
     let (world, shard) = with_pending("large");
     let (log, ranges) = (
@@ -328,8 +341,13 @@ fn partitions_that_were_moved_within_the_node_are_replayed() {
     fs::rename(worlds[0].path("large"), worlds[1].path("large")).unwrap();
     fs::rename(worlds[1].path("synced"), worlds[0].path("synced")).unwrap();
     let all = worlds.each_ref().map(|it| it.root.path().to_owned());
+    worlds.iter_mut().for_each(|it| it.directory = None);
+    LogDirectory::replay_all(&all);
+    assert_eq!(
+        [in_file(&worlds[0], "synced"), in_file(&worlds[1], "large")],
+        [6, 6]
+    );
     for (world, path) in worlds.iter_mut().zip(&all) {
-        world.directory = None;
         world.directory = Some(LogDirectory::open_among(path, &all).unwrap());
     }
     for log in worlds.iter_mut().map(|it| it.load().unwrap().remove(0)) {
@@ -365,20 +383,20 @@ fn a_moved_partition_waits_for_the_disk_with_its_journal() {
 }
 
 #[test]
-fn a_pass_finds_a_deleted_marker_but_not_that_of_a_deleted_log() {
+fn a_deleted_marker_is_found_but_not_that_of_a_deleted_log() {
     let world = &mut World::new();
     let mut shard = Shard::start(world, &["large", "written", "compacted"]).unwrap();
     shard.turns(world, 3).unwrap();
     let journal = shard.journal(Written).unwrap();
-    let passes = || (0..3).try_for_each(|_| run(journal.pass(Written, AT_ONCE)));
+    let notes = || (0..3).try_for_each(|turn| journal.note_position(turn));
     let attachment = |n: usize| shard.logs[n].journaling.attachment().unwrap();
     // A deletion drops its log only after these two steps.
     attachment(0).release();
     fs::rename(world.path("large"), world.root.path().join("away")).unwrap();
-    passes().unwrap();
+    notes().unwrap();
     let marker = attachment(1).marker.to_string();
     fs::remove_file(world.path("written").join(&marker)).unwrap();
-    assert!(passes().unwrap_err().to_string().contains(&marker));
+    assert!(notes().unwrap_err().to_string().contains(&marker));
 }
 
 #[test]
@@ -442,8 +460,8 @@ fn tools_know_that_a_segment_may_be_incomplete() {
 fn only_a_new_directory_has_journals_by_default() {
     let are_on = |world: &mut World, setting| {
         world.open().unwrap();
-        world.directory().configure_journals(setting).unwrap();
-        world.directory().health().journals.are_on()
+        configure(&[world.directory()], setting);
+        world.directory().health().journals.disk().is_some()
     };
     let (mut new, mut used) = (with_pending("large").0, World::new());
     used.open().unwrap();

@@ -3,7 +3,7 @@
 use super::*;
 use crate::append::copies::CHUNK_BYTES;
 use crate::config::MessageTimestampType;
-use crate::journal::writer::BATCHES_BYTES_MAX;
+use crate::journal::sender::BATCHES_BYTES_MAX;
 
 /// Between two stored batches are a duplicate and one that is rejected.
 fn mixed(round: i32) -> [AppendRequest; 4] {
@@ -30,7 +30,7 @@ fn largest(_round: i32) -> [AppendRequest; 1] {
 }
 
 fn assert_equal_to_a_plain_log<const N: usize>(
-    config: LogConfig,
+    (config, rounds): (LogConfig, i32),
     appends: fn(i32) -> [AppendRequest; N],
 ) {
     let (place, mut world) = (TestLog::new(config.clone()), World::new());
@@ -40,22 +40,19 @@ fn assert_equal_to_a_plain_log<const N: usize>(
     append(&mut plain, batch(1, 0)).unwrap();
     let logs = &mut shard.logs;
     (logs.iter_mut()).for_each(|it| it.set_config(config.clone().into()));
-    let (durability, health) = (durability_of(&logs[0]), logs[0].health.clone());
-    let limits = Limits::of(durability);
-    let created = health.journals.create(durability, limits).unwrap();
-    let journal = Rc::new(Journal::new(created, durability, limits, health));
+    let journal = Open::create(&logs[0], Limits::of(durability_of(&logs[0]))).unwrap();
     let mut record_bytes = 0;
-    for round in 0..12 {
+    for round in 0..rounds {
         let (before, from) = (plain.size_bytes(), plain.log_end_offset());
         append_all(&mut plain, appends(round));
-        let plan = |log: &mut Log| {
+        let plan = |(at, log): (usize, &mut Log)| {
             appends(round)
                 .into_iter()
                 .try_for_each(|it| log.enqueue(it))
                 .unwrap();
-            log.plan_write(NOW, Some(journal.clone())).unwrap()
+            log.plan_write(NOW, journal.sender_for(at, log)).unwrap()
         };
-        let writes = Vec::from_iter(logs.iter_mut().map(plan));
+        let writes = Vec::from_iter(logs.iter_mut().enumerate().map(plan));
         for (log, write) in logs.iter_mut().zip(writes) {
             log.finish_write(run_beside(Some(&journal), write), &mut Vec::new());
             let range = LogReadRange {
@@ -76,21 +73,27 @@ fn assert_equal_to_a_plain_log<const N: usize>(
     }
     assert!(record_bytes > CHUNK_BYTES as u64);
     drop((shard, journal));
+    assert!(
+        crate::journal::replay::preview(world.root.path(), &[])
+            .unwrap()
+            .is_empty()
+    );
     world.open().unwrap();
     for log in world.load().unwrap() {
-        let all = |log| read_bytes(log, Offset(1), 1 << 20);
+        let all = |log| read_bytes(log, Offset(1), 4 << 20);
         assert!(all(&log) == all(&plain));
     }
 }
 
 #[test]
 fn readers_and_the_replay_get_the_batches_of_a_written_journal() {
-    assert_equal_to_a_plain_log(LogConfig::default(), mixed);
+    assert_equal_to_a_plain_log((LogConfig::default(), 12), mixed);
 }
 
+/// They fill more than one of the parts that a replay reads.
 #[test]
 fn readers_and_the_replay_get_entries_of_the_largest_size() {
-    assert_equal_to_a_plain_log(LogConfig::default(), largest);
+    assert_equal_to_a_plain_log((LogConfig::default(), 30), largest);
 }
 
 #[test]
@@ -100,5 +103,5 @@ fn readers_and_the_replay_get_the_batches_of_a_synced_journal() {
         timestamp_type: MessageTimestampType::LogAppendTime,
         ..LogConfig::default()
     };
-    assert_equal_to_a_plain_log(config, mixed);
+    assert_equal_to_a_plain_log((config, 12), mixed);
 }

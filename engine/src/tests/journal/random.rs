@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::disk::fault::{self, InjectedDiskCallFault};
-use crate::journal::format::{Contents, JournalId};
+use crate::journal::format::JournalId;
+use crate::journal::replay::contents::Contents;
 use crate::journal::replay::markers_in;
 use rustix::io::Errno;
 use test_rng::Rng;
@@ -14,11 +15,9 @@ const CALLS_MAX: [u64; 2] = [1000, 50];
 
 fn history(world: &mut World, rng: &mut Rng) -> Result<(), Stop> {
     let mut shard = Shard::start(world, &TOPICS)?;
-    // The journals of a second shard.
-    let mut others = Vec::new();
     for _ in 0..STEPS {
         let at = rng.below(TOPICS.len());
-        match rng.below(45) {
+        match rng.below(41) {
             0..20 => shard.turns(world, 1)?,
             20..26 => shard.turn(world, |_| !rng.one_in(4))?,
             26..28 => shard.pass(world, Written)?,
@@ -27,30 +26,13 @@ fn history(world: &mut World, rng: &mut Rng) -> Result<(), Stop> {
             34 => world.read(&shard.logs[at])?,
             35..37 => truncate(world, &mut shard.logs[at], rng.below(4) + 1)?,
             37 => create_again(world, &mut shard, at)?,
-            38 => {
+            38..40 => {
                 shard.remove_journals(world)?;
                 shard.create_journals(world)?;
             }
-            39..42 => {
-                // All logs move there, with their markers and pending bytes.
-                std::mem::swap(&mut shard.journals, &mut others);
-                shard.create_journals(world)?;
-            }
-            42..44 => {
-                let mut other = Shard {
-                    logs: Vec::new(),
-                    journals: others,
-                };
-                match rng.one_of(&[Some(Written), Some(Synced), None]) {
-                    Some(durability) => other.pass(world, durability)?,
-                    None => other.remove_journals(world)?,
-                }
-                others = other.journals;
-            }
             _ => {
-                others.clear();
                 world.open()?;
-                world.step(|it| it.directory().configure_journals(Setting::Auto))?;
+                turn_on(world)?;
                 (shard.logs, shard.journals) = (world.load()?, Vec::new());
                 shard.create_journals(world)?;
             }
@@ -119,7 +101,7 @@ fn run_seed(seed: u64) {
     let _ = history(&mut world, &mut rng);
     let durable = fault::unwatch().durable;
     let has_markers = |topic: &&str| markers_in(&world.path(topic)).is_ok_and(|it| !it.is_empty());
-    assert!(!TOPICS.iter().any(has_markers) || MetaProperties::has_journal_mark(&root).unwrap());
+    assert!(!TOPICS.iter().any(has_markers) || is_marked(&world));
     let has_lost_power = may_lose_power && rng.one_in(2);
     let (durable, lines) = captured_log::during(|| {
         if has_lost_power {
@@ -170,23 +152,28 @@ fn damage_is_reported_unless_it_costs_only_the_last_entries() {
         shard.journals[0].id,
         std::fs::read(shard.journal_file()).unwrap(),
     );
-    let entries = |it: &Contents<'_>| {
-        Vec::from_iter(
-            it.entries
-                .iter()
-                .map(|it| (it.position, it.batches.to_vec())),
-        )
+    let file = shard.journal_file();
+    let read = |id| {
+        let (contents, mut entries) = (Contents::read(&file, id).unwrap(), Vec::new());
+        let add = contents.for_each_part(|part| {
+            entries.extend(
+                part.values()
+                    .flatten()
+                    .map(|it| (it.position, it.batches.to_vec())),
+            );
+            Ok(())
+        });
+        add.unwrap();
+        (entries, contents.is_damaged)
     };
-    let all = Contents::of(id, &intact).unwrap();
-    assert_eq!((all.entries.len(), all.is_damaged), (100, false));
-    assert!(Contents::of(JournalId(!id.0), &intact).unwrap().is_damaged);
+    let (all, is_damaged) = read(id);
+    assert_eq!((all.len(), is_damaged), (100, false));
+    assert!(read(JournalId(!id.0)).1);
     for seed in test_rng::seeds(300, 3000) {
         let mut bytes = intact.clone();
         let what = Rng::scrambled(seed).damage(&mut bytes);
-        let found = Contents::of(id, &bytes).unwrap();
-        assert!(
-            found.is_damaged || entries(&all).starts_with(&entries(&found)),
-            "{what}"
-        );
+        std::fs::write(&file, bytes).unwrap();
+        let (found, is_damaged) = read(id);
+        assert!(is_damaged || all.starts_with(&found), "{what}");
     }
 }

@@ -24,7 +24,7 @@ fn it_is_replayed() {
         Vec::from_iter(world.load().unwrap().iter().map(|it| offsets(it).len())),
         [10, 10]
     );
-    assert!(!MetaProperties::has_journal_mark(world.root.path()).unwrap());
+    assert!(!is_marked(&world));
     let mut names = fs::read_dir(world.root.path())
         .unwrap()
         .map(|it| it.unwrap().file_name());

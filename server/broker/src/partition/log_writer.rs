@@ -1,6 +1,6 @@
 //! Writes the queued appends of all partitions of a shard. At the end of a turn it starts one write for each log, and it
 //! completes those of a disk together, so that their responses and the fetches that they wake need one pass. Under load
-//! the small ones are entries of one write to a journal (`engine/journal`).
+//! the small ones are entries for a journal, which all shards share (`engine/journal`).
 //!
 //! One task does that for the whole shard. Only a write with more steps than adding batches, such as a roll, gets a task
 //! of its own. Invariant: a partition is here only while its `Writer` is busy, and only once.
@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use engine::journal::{Durability, Journals};
+use engine::journal::{Durability, Senders};
 use engine::{CompletedAppend, RunningLogWrite};
 use node::{TopicIdPartition, clock};
 use ring::event::{LocalNotify, first_of};
@@ -32,7 +32,7 @@ pub struct LogWriter {
     is_running: Cell<bool>,
     /// Counts the writes of logs, for tests.
     pub writes: Cell<usize>,
-    pub journals: Journals,
+    pub(super) journals: Senders,
     /// Empty lists that the partitions use in turn.
     pub(super) spare_appends: Cell<Vec<CompletedAppend>>,
     pub(super) spare_completed: Cell<Completed>,
@@ -76,15 +76,13 @@ impl LogWriter {
     }
 
     async fn run(self: Rc<Self>) {
+        let own = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
         let mut partitions = Vec::new();
         loop {
             let complete = poll_fn(|context| {
-                self.journals.complete(context, node::metrics::record_flush);
+                self.journals.complete(&own, node::metrics::record_flush);
                 self.in_flight.borrow_mut().complete(context);
-                match self.journals.can_submit() {
-                    true => Poll::Ready(()),
-                    false => Poll::Pending,
-                }
+                Poll::<()>::Pending
             });
             let added = async {
                 while self.queued.borrow().is_empty() {
@@ -96,7 +94,7 @@ impl LogWriter {
             std::mem::swap(&mut partitions, &mut self.queued.borrow_mut());
             self.writes.update(|it| it + partitions.len());
             self.in_flight.borrow_mut().start(&mut partitions);
-            self.journals.submit();
+            self.journals.submit(&own);
         }
     }
 }

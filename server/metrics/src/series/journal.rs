@@ -12,6 +12,8 @@ macro_rules! append_to {
             "Bytes of those journals whose batches may not be in their segments yet.";
         JournalEntries = counter("chiplog_journal_entries_total"), [directory],
             "Writes of partitions that went to a journal.";
+        JournalWrites = counter("chiplog_journal_writes_total"), [directory],
+            "Writes to those journals, each for any number of partitions and shards. In a synced journal each includes a sync.";
         JournalOverflows = counter("chiplog_journal_overflows_total"), [directory],
             "Small writes that went to their segments because a journal or the memory for requests was full.";
     } };

@@ -99,6 +99,7 @@ impl KraftLogDirOpener {
         if !config.is_kraft_controller() || voters.count() > 1 {
             survey.reject_standalone_metadata_log()?;
         }
+        LogDirectory::replay_all(&config.log_dirs);
         let (mut all, mut ids) = (Vec::new(), Vec::new());
         let (mut metadata, mut for_partitions) = (0, 0);
         for (n, found) in survey.directories.iter().enumerate() {

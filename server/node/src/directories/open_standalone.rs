@@ -86,6 +86,7 @@ impl StandaloneLogDirOpener {
             decision,
             cluster_id,
         };
+        LogDirectory::replay_all(&opening.survey.paths());
         for n in 0..opening.opened.len() {
             if n == opening.decision.metadata || !opening.survey.directories[n].is_empty() {
                 opening.open(n)?;

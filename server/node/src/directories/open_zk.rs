@@ -97,6 +97,7 @@ impl ZkModeLogDirOpener {
 
     /// Creates and locks the directories. Fails if another process uses one, if a journal is away, or if none can be used.
     pub fn lock(&mut self) -> Result<(), LogDirectoriesError> {
+        LogDirectory::replay_all(&self.survey.paths());
         for found in &self.survey.directories[..self.survey.log_dirs] {
             match LogDirectory::open_among(&found.path, &self.survey.paths()) {
                 failed @ Err(LogDirectoryError::Io { .. }) if self.survey.log_dirs > 1 => {

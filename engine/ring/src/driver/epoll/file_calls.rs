@@ -1,5 +1,4 @@
-//! Calls on files, which may wait for a disk: they run on helper threads, unless the page cache has
-//! the data.
+//! Writes to files, which may wait for a disk, and so run on helper threads.
 //!
 //! The threads are those of the file's disk. The writes of a turn to one disk are run by one thread
 //! and returned together. The memory of a call stays in its operation's slot until the result was
@@ -59,7 +58,7 @@ impl EpollFileSyscallDispatcher {
         })
     }
 
-    /// Starts a call on a helper thread; a write only with [`EpollFileSyscallDispatcher::start_writes`].
+    /// Adds a write, which begins with [`EpollFileSyscallDispatcher::start_writes`].
     pub(super) fn add(&mut self, key: IoOperationKey, descriptor: &SharedFd, call: Syscall) {
         let file_call = BlockingFileSyscall {
             key,
@@ -69,9 +68,6 @@ impl EpollFileSyscallDispatcher {
         let disk = descriptor
             .disk()
             .unwrap_or_else(|| MountedFileSystem::of_device(0));
-        if call.work() != DiskCallKind::Write {
-            return self.results.collect(disk, call.work(), vec![file_call]);
-        }
         let mut jobs = self.writes.iter_mut().rev();
         match jobs.find(|(known, _)| *known == disk) {
             Some((_, calls)) if calls.len() < WRITES_PER_JOB_MAX => calls.push(file_call),
@@ -82,7 +78,7 @@ impl EpollFileSyscallDispatcher {
     /// Starts the writes that were added.
     pub(super) fn start_writes(&mut self) {
         for (disk, calls) in self.writes.drain(..) {
-            self.results.collect(disk, DiskCallKind::Write, calls);
+            self.results.collect(disk, calls);
         }
     }
 
@@ -102,14 +98,9 @@ impl EpollFileSyscallDispatcher {
 
 impl EpollFileSyscallResults {
     /// Makes the calls on one helper thread, and adds their results.
-    fn collect(
-        self: &Arc<Self>,
-        disk: MountedFileSystem,
-        work: DiskCallKind,
-        calls: Vec<BlockingFileSyscall>,
-    ) {
+    fn collect(self: &Arc<Self>, disk: MountedFileSystem, calls: Vec<BlockingFileSyscall>) {
         let results = self.clone();
-        disk.start(work, move || {
+        disk.start(DiskCallKind::Write, move || {
             let execute_one = |it: BlockingFileSyscall| (it.key, execute(it.descriptor, it.call));
             results.add(calls.into_iter().map(execute_one).collect());
         });
@@ -130,37 +121,18 @@ impl EpollFileSyscallResults {
 
 /// Makes the call and waits until it is finished.
 fn execute(descriptor: RawFd, call: Syscall) -> i32 {
+    let Syscall::Write {
+        vectors,
+        count,
+        position,
+    } = call
+    else {
+        unreachable!("{call:?} is for a socket")
+    };
     loop {
         // SAFETY: all pointers lead into the operation's slot, which holds what they point to, and
         // the descriptor, until the result has been taken.
-        let returned = unsafe {
-            match call {
-                Syscall::Allocate { mode, offset, len } => {
-                    libc::fallocate(descriptor, mode, offset as i64, len as i64) as isize
-                }
-                Syscall::Read {
-                    into,
-                    len,
-                    position,
-                } => libc::pread(descriptor, into.cast(), len as usize, position as i64),
-                Syscall::SyncData => libc::fdatasync(descriptor) as isize,
-                Syscall::Write {
-                    vectors,
-                    count,
-                    position,
-                } => libc::pwritev(descriptor, vectors, count as i32, position as i64),
-                Syscall::WriteBack { offset, len } => libc::sync_file_range(
-                    descriptor,
-                    offset as i64,
-                    len.into(),
-                    libc::SYNC_FILE_RANGE_WRITE,
-                ) as isize,
-                Syscall::Accept { .. }
-                | Syscall::Connect { .. }
-                | Syscall::Receive { .. }
-                | Syscall::WaitReady { .. } => unreachable!("{call:?} is for a socket"),
-            }
-        };
+        let returned = unsafe { libc::pwritev(descriptor, vectors, count as i32, position as i64) };
         let outcome = result_or_errno(returned);
         if outcome != -libc::EINTR {
             return outcome;

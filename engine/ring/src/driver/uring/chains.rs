@@ -1,4 +1,4 @@
-//! Operations on files that may wait for their disk. They are submitted as linked chains that begin
+//! Writes to files, which may wait for their disk. They are submitted as linked chains that begin
 //! with an empty operation, and each disk has a limited number of chains in the kernel.
 //!
 //! The kernel gives a plain write to its workers by a hash of the inode, and runs one write for each
@@ -10,47 +10,42 @@
 //! The end of a head wakes the submitting thread for nothing. So a single write has none if it is the only such write,
 //! and therefore waits behind no other in that queue.
 
-use crate::disk::{DiskCallKind, MountedFileSystem};
+use crate::disk::MountedFileSystem;
 use crate::in_flight::IoOperationKey;
 use io_uring::squeue;
 use std::collections::VecDeque;
 
 /// Maximum number of writes in a chain.
 const WRITES_PER_CHAIN_MAX: usize = 128;
-/// Maximum number of chains, and so of workers, for the writes of one disk.
-const WRITE_CHAINS_MAX: usize = 4;
-/// The same for its reads, and for its syncs. Each of them is a chain, since they wait for the device.
-const OTHER_CHAINS_MAX: usize = 16;
+/// Maximum number of chains, and so of a runtime's workers, for one disk. One is written while the runtime fills the other.
+const CHAINS_MAX: usize = 2;
 
-/// The operations of one runtime, by disk and kind.
+/// The writes of one runtime, by disk.
 #[derive(Default)]
-pub(super) struct DiskOperationQueues {
-    queues: Vec<DiskOperationQueue>,
+pub(super) struct WriteQueues {
+    queues: Vec<WriteQueue>,
     /// The write in the kernel that has no head.
     plain: Option<IoOperationKey>,
 }
 
-struct DiskOperationQueue {
+struct WriteQueue {
     disk: MountedFileSystem,
-    work: DiskCallKind,
     waiting: VecDeque<(IoOperationKey, squeue::Entry)>,
     /// The last operation of each chain in the kernel.
     ends: Vec<IoOperationKey>,
 }
 
-impl DiskOperationQueues {
+impl WriteQueues {
     pub(super) fn add(
         &mut self,
         disk: MountedFileSystem,
-        work: DiskCallKind,
         key: IoOperationKey,
         entry: squeue::Entry,
     ) {
-        let is_it = |queue: &DiskOperationQueue| queue.disk == disk && queue.work == work;
+        let is_it = |queue: &WriteQueue| queue.disk == disk;
         let at = self.queues.iter().position(is_it).unwrap_or_else(|| {
-            self.queues.push(DiskOperationQueue {
+            self.queues.push(WriteQueue {
                 disk,
-                work,
                 waiting: VecDeque::new(),
                 ends: Vec::new(),
             });
@@ -69,7 +64,7 @@ impl DiskOperationQueues {
 
     /// Whether a chain may be submitted.
     pub(super) fn has_next(&self) -> bool {
-        self.queues.iter().any(DiskOperationQueue::has_next)
+        self.queues.iter().any(WriteQueue::has_next)
     }
 
     /// Passes the entries of the next chain to `push`: up to `room`.
@@ -82,14 +77,11 @@ impl DiskOperationQueues {
         let Some(queue) = self.queues.iter_mut().find(|queue| queue.has_next()) else {
             return;
         };
-        let len = match queue.work {
-            DiskCallKind::Write => queue.waiting.len().min(WRITES_PER_CHAIN_MAX).min(room - 1),
-            _ => 1,
-        };
+        let len = queue.waiting.len().min(WRITES_PER_CHAIN_MAX).min(room - 1);
         // Hard links, since an operation that fails must not cancel those of other files.
         let linked = squeue::Flags::ASYNC | squeue::Flags::IO_HARDLINK;
-        match (queue.work, len, self.plain) {
-            (DiskCallKind::Write, 1, None) => self.plain = Some(queue.waiting[0].0),
+        match (len, self.plain) {
+            (1, None) => self.plain = Some(queue.waiting[0].0),
             _ => push(head.clone().flags(linked)),
         }
         for (at, (key, entry)) in queue.waiting.drain(..len).enumerate() {
@@ -111,13 +103,9 @@ impl DiskOperationQueues {
     }
 }
 
-impl DiskOperationQueue {
+impl WriteQueue {
     fn has_next(&self) -> bool {
-        let chains_max = match self.work {
-            DiskCallKind::Write => WRITE_CHAINS_MAX,
-            _ => OTHER_CHAINS_MAX,
-        };
-        !self.waiting.is_empty() && self.ends.len() < chains_max
+        !self.waiting.is_empty() && self.ends.len() < CHAINS_MAX
     }
 }
 
@@ -128,18 +116,13 @@ mod tests {
 
     const HEAD: u64 = u64::MAX;
 
-    fn add_write(chains: &mut DiskOperationQueues, device: u64, number: u64) {
+    fn add_write(chains: &mut WriteQueues, device: u64, number: u64) {
         let entry = opcode::Nop::new().build().user_data(number);
         let key = IoOperationKey::from_user_data(number);
-        chains.add(
-            MountedFileSystem::of_device(device),
-            DiskCallKind::Write,
-            key,
-            entry,
-        );
+        chains.add(MountedFileSystem::of_device(device), key, entry);
     }
 
-    fn next(chains: &mut DiskOperationQueues, room: usize) -> Vec<u64> {
+    fn next(chains: &mut WriteQueues, room: usize) -> Vec<u64> {
         let mut chain = Vec::new();
         let head = opcode::Nop::new().build().user_data(HEAD);
         chains.take_next(room, &head, |entry| chain.push(entry.get_user_data()));
@@ -148,7 +131,7 @@ mod tests {
 
     #[test]
     fn the_writes_of_a_turn_form_one_chain_for_each_disk() {
-        let mut chains = DiskOperationQueues::default();
+        let mut chains = WriteQueues::default();
         for number in 0..7 {
             add_write(&mut chains, number % 2, number);
         }
@@ -161,8 +144,8 @@ mod tests {
 
     #[test]
     fn a_stalled_disk_takes_few_workers() {
-        let mut chains = DiskOperationQueues::default();
-        for number in 0..WRITE_CHAINS_MAX as u64 {
+        let mut chains = WriteQueues::default();
+        for number in 0..CHAINS_MAX as u64 {
             add_write(&mut chains, 0, number);
             let has_head = number > 0;
             assert_eq!(

@@ -1,0 +1,328 @@
+//! The life of a log directory's journal of one kind. It is created when it is first needed, and stays until the node stops.
+//! If it cannot be used safely, its segments are completed and it is removed; another one follows after a minute.
+//!
+//! One thread does that, and runs the passes that write. The writer has a second thread, and the passes that sync a third.
+
+use super::passes::Pace;
+use super::shared::Journal;
+use super::writer::Writer;
+use super::{Durability, Limits};
+use crate::append::write::LogWriteFailure;
+use crate::directory::LogDirectory;
+use crate::directory::health::LogDirectoryHealth;
+use crate::log::Log;
+use protocol::ids::TimestampMs;
+use ring::affinity::spawn_unpinned;
+use std::io;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+const WINDOW_MS: i64 = 1000;
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// After a failure there is no new journal for this time.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
+const LINE_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Default)]
+pub(super) struct Life {
+    /// Its thread runs, but has no journal. So shards need not take the lock for each write.
+    is_between_journals: AtomicBool,
+    state: Mutex<State>,
+    stopping: Condvar,
+    /// The size of the journal, the part that a replay would read, and the part that may be pending.
+    pub(super) bytes: [AtomicU64; 3],
+}
+
+#[derive(Debug, Default)]
+struct State {
+    demand: Demand,
+    thread: Option<JoinHandle<()>>,
+    journal: Option<Arc<Journal>>,
+    is_stopping: bool,
+}
+
+/// Counts the small writes of all shards that go to another log than the one before. Pure.
+#[derive(Debug, Default)]
+struct Demand {
+    last_log: usize,
+    window_start_ms: i64,
+    /// In the window before, and in the current one.
+    writes: [u32; 2],
+}
+
+/// What the first thread has.
+struct Keeper {
+    health: Arc<LogDirectoryHealth>,
+    durability: Durability,
+    /// The limit of the memory for requests, which pending bytes count against.
+    memory_bytes: u64,
+}
+
+/// Removes the journals of a node that has closed its logs. One whose segments cannot be completed stays for the next start.
+/// Blocking.
+pub fn stop<'a>(directories: impl IntoIterator<Item = &'a LogDirectory>) {
+    let all = Vec::from_iter(directories.into_iter().map(|it| &it.health().journals));
+    let threads = Vec::from_iter(all.iter().flat_map(|it| &it.lives).filter_map(Life::stop));
+    let had_journals = !threads.is_empty();
+    for thread in threads {
+        thread.join().expect("a panic ends the process");
+    }
+    if had_journals && let Some(marks) = all.iter().find_map(|it| it.marks()) {
+        marks.clear();
+    }
+}
+
+impl Life {
+    /// The journal for a small write of this log, if there is one. Otherwise the write counts towards creating it.
+    pub(super) fn journal_for(
+        &self,
+        log: &Log,
+        durability: Durability,
+        now: TimestampMs,
+    ) -> Option<Arc<Journal>> {
+        if self.is_between_journals.load(Relaxed) || log.is_offline() {
+            return None;
+        }
+        let mut state = self.state();
+        if state.thread.is_some() || state.is_stopping {
+            return state.journal.clone().filter(|it| !it.is_closed());
+        }
+        // A rotating disk makes fewer than 100 syncs in a second.
+        let writes_min = match durability {
+            Durability::Written => 500,
+            Durability::Synced => 25,
+        };
+        if state
+            .demand
+            .add(std::ptr::from_ref(log).addr(), now, writes_min)
+        {
+            let keeper = Keeper {
+                health: log.health.clone(),
+                durability,
+                memory_bytes: ring::buffer::pool().limit_bytes() as u64,
+            };
+            // If that fails, the demand must last again.
+            state.demand = Demand::default();
+            let started = spawn_unpinned("journal", || keeper.run());
+            state.thread = started
+                .inspect_err(|error| tracing::warn!(%error, "cannot start the thread of a journal"))
+                .ok();
+        }
+        None
+    }
+
+    fn stop(&self) -> Option<JoinHandle<()>> {
+        let mut state = self.state();
+        state.is_stopping = true;
+        state.journal.as_deref().map(Journal::close);
+        self.stopping.notify_all();
+        state.thread.take()
+    }
+
+    fn publish(&self, journal: Option<&Arc<Journal>>) {
+        let mut state = self.state();
+        journal
+            .filter(|_| state.is_stopping)
+            .inspect(|it| it.close());
+        state.journal = journal.cloned();
+        self.is_between_journals.store(journal.is_none(), Relaxed);
+    }
+
+    /// Returns false if the node stops.
+    fn pause(&self, time: Duration) -> bool {
+        let waited = self
+            .stopping
+            .wait_timeout_while(self.state(), time, |it| !it.is_stopping);
+        !waited.expect("lock poisoned").0.is_stopping
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("lock poisoned")
+    }
+}
+
+impl Keeper {
+    fn run(self) {
+        self.life().publish(None);
+        loop {
+            let limits = Limits::of(self.durability);
+            match Writer::create(&self.health, self.durability, limits) {
+                Ok(writer) => self.use_and_remove(writer),
+                Err(error) => self.warn(&error),
+            }
+            if self.health.failure().is_some() || !self.life().pause(RETRY_DELAY) {
+                return;
+            }
+        }
+    }
+
+    fn use_and_remove(&self, writer: Writer) {
+        let (journal, mut threads) = (writer.journal.clone(), Vec::new());
+        let file = self.health.journals.path(journal.id);
+        tracing::info!(file = %file.display(), durability = ?self.durability, "created a journal");
+        let used = self.start_threads(writer, &mut threads).and_then(|()| {
+            self.life().publish(Some(&journal));
+            self.write_and_check(&journal)
+        });
+        journal.close();
+        self.life().publish(None);
+        let ended = threads
+            .into_iter()
+            .map(|it| it.join().expect("a panic ends the process"));
+        match (ended.fold(used, Result::and), journal.failure()) {
+            (_, Some(LogWriteFailure::Undone(why) | LogWriteFailure::InDoubt(why))) => {
+                self.warn(why)
+            }
+            (Err(error), None) => self.warn(&error),
+            (Ok(()), None) => {}
+        }
+        self.remove(&journal);
+        self.life().bytes.iter().for_each(|it| it.store(0, Relaxed));
+    }
+
+    fn start_threads(
+        &self,
+        writer: Writer,
+        threads: &mut Vec<JoinHandle<io::Result<()>>>,
+    ) -> io::Result<()> {
+        let journal = writer.journal.clone();
+        threads.push(spawn_unpinned("journal-writer", || {
+            writer.run();
+            Ok(())
+        })?);
+        if self.durability == Durability::Synced {
+            let pace = Pace::of_syncs(journal.limits);
+            threads.push(spawn_unpinned("journal-syncs", move || {
+                while !journal.is_closed() {
+                    let passed = journal.pass_if_grown(Durability::Synced, pace, pace.time);
+                    passed.inspect_err(|_| journal.close())?;
+                }
+                Ok(())
+            })?);
+        }
+        Ok(())
+    }
+
+    /// Ends when the journal is closed, or cannot be used any more.
+    fn write_and_check(&self, journal: &Journal) -> io::Result<()> {
+        let totals = &self.health.journals;
+        let pace = Pace::of_writes(journal.limits, self.memory_bytes);
+        let (inode, mut overflows) = (totals.check(journal)?, totals.overflows.load(Relaxed));
+        let (mut next_check, mut next_line) = (Instant::now(), Instant::now());
+        for checks in 0.. {
+            self.report(journal);
+            next_check = Instant::now().max(next_check + CHECK_INTERVAL);
+            let mut end = journal.positions(|it| it.end());
+            while let wait = next_check.saturating_duration_since(Instant::now())
+                && !wait.is_zero()
+                && !journal.is_closed()
+            {
+                journal.pass_if_grown(Durability::Written, pace, wait)?;
+            }
+            if journal.is_closed() {
+                break;
+            }
+            if let Some(reason) = self.health.failure() {
+                return Err(io::Error::other(reason.to_string()));
+            }
+            if totals.check(journal)? != inode {
+                return Err(io::Error::other("its file was replaced"));
+            }
+            if std::mem::replace(&mut end, journal.positions(|it| it.end())) != end {
+                journal.note_position(checks)?;
+            }
+            journal.detach_closed()?;
+            if std::mem::replace(&mut overflows, totals.overflows.load(Relaxed)) != overflows
+                && Instant::now() >= next_line
+            {
+                next_line = Instant::now() + LINE_INTERVAL;
+                tracing::info!(
+                    directory = %totals.directory().display(),
+                    "a journal or the memory for requests is full, so some small batches are written one by one"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits while the disk lacks space for the pending bytes.
+    fn remove(&self, journal: &Journal) {
+        let file = self.health.journals.path(journal.id);
+        let (file, mut next_line) = (file.display(), Instant::now());
+        while let Err(error) = journal.remove() {
+            if self.health.failure().is_some() || self.life().state().is_stopping {
+                let all = std::mem::take(&mut *journal.attachments());
+                all.iter().for_each(|it| it.free_if_offline());
+                return tracing::error!(%file, %error, "a journal stays, and the next start replays it");
+            }
+            if Instant::now() >= next_line {
+                next_line = Instant::now() + LINE_INTERVAL;
+                tracing::warn!(%file, %error, "acknowledged records stay in a journal until their segments can be written");
+            }
+            self.life().pause(CHECK_INTERVAL);
+        }
+        tracing::info!(%file, "removed a journal");
+    }
+
+    fn report(&self, journal: &Journal) {
+        let behind = |passes| journal.positions(|it| it.end() - it.reached_by(passes));
+        let now = [
+            journal.limits.file_bytes(),
+            behind(self.durability),
+            behind(Durability::Written),
+        ];
+        for (gauge, bytes) in self.life().bytes.iter().zip(now) {
+            gauge.store(bytes, Relaxed);
+        }
+    }
+
+    fn warn(&self, error: &dyn std::fmt::Display) {
+        tracing::warn!(
+            directory = %self.health.journals.directory().display(), %error,
+            "cannot use a journal, so small batches take more time; trying again in a minute"
+        );
+    }
+
+    fn life(&self) -> &Life {
+        &self.health.journals.lives[self.durability as usize]
+    }
+}
+
+impl Demand {
+    /// Counts a write to the log at this address. Returns whether two windows in a row have had `writes_min`.
+    fn add(&mut self, log: usize, now: TimestampMs, writes_min: u32) -> bool {
+        let age_ms = (now.0 - self.window_start_ms).abs();
+        if age_ms >= WINDOW_MS {
+            let before = if age_ms < 2 * WINDOW_MS {
+                self.writes[1]
+            } else {
+                0
+            };
+            (self.window_start_ms, self.writes) = (now.0, [before, 0]);
+        }
+        self.writes[1] += u32::from(std::mem::replace(&mut self.last_log, log) != log);
+        self.writes.iter().all(|it| *it >= writes_min)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// For writes at these times, which go to `logs` in turn.
+    fn is_needed(times_ms: impl Iterator<Item = i64>, logs: usize) -> bool {
+        let (mut demand, mut writes) = (Demand::default(), times_ms.enumerate());
+        writes.any(|(n, ms)| demand.add(n % logs, TimestampMs(ms), 500))
+    }
+
+    #[test]
+    fn only_lasting_writes_to_several_logs_create_a_journal() {
+        assert!(is_needed(0..1900, 2));
+        assert!(!is_needed(0..1900, 1));
+        assert!(!is_needed((0..9900).step_by(3), 2));
+        assert!(!is_needed(std::iter::repeat_n(0, 10_000), 2));
+    }
+}

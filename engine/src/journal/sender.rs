@@ -1,0 +1,220 @@
+//! One shard's end of a journal: copies the entries of a turn, queues them for the writer at its end, and learns when they
+//! are written. It takes the journal's lock for each 64 KiB, and once to queue them.
+//!
+//! Invariants: entries are added only within the room that the sender holds, and it holds none after a turn.
+
+use super::Durability;
+use super::attachment::Attachment;
+use super::format::{ENTRY_HEADER_BYTES, Entry, HEADER_BYTES, PAGE_BYTES};
+use super::shared::{Added, Entries, Journal};
+use crate::append::copies::{CHUNK_BYTES, Copier, Kept};
+use crate::append::write::LogWriteFailure;
+use crate::append::write_buffers::NewBatches;
+use protocol::ids::{Offset, Position};
+use ring::MountedFileSystem;
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+/// An entry is in one copy.
+pub(crate) const BATCHES_BYTES_MAX: usize = CHUNK_BYTES - ENTRY_HEADER_BYTES;
+/// The entries of a turn may be a record of their own, whose padding ends at a page.
+const RECORD_OVERHEAD_BYTES: u64 = HEADER_BYTES as u64 + PAGE_BYTES;
+/// Room is reserved in parts of the largest record.
+const RESERVATIONS_PER_RECORD: u64 = 32;
+
+pub(crate) struct Sender {
+    pub(crate) journal: Arc<Journal>,
+    state: RefCell<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// Those of this turn.
+    open: Entries,
+    open_bytes: u64,
+    /// Has the last entries of `open`.
+    copier: Copier,
+    /// The tickets of the turns that are not written yet.
+    queued: VecDeque<u64>,
+    /// The number of the turns before those.
+    written_turns: u64,
+    /// That of all later turns.
+    failure: Option<LogWriteFailure>,
+    waiting: Vec<Waker>,
+}
+
+/// The batches of one write of a log.
+pub(crate) struct NewEntry<'a> {
+    pub(crate) attachment: &'a Arc<Attachment>,
+    /// The ends of the segment and the log before them.
+    pub(crate) position: Position,
+    pub(crate) offset: Offset,
+    pub(crate) batches: NewBatches<'a>,
+    /// Whether readers get their copy.
+    pub(crate) is_kept: bool,
+    /// Whether the log is durable up to `offset`.
+    pub(crate) is_flushed: bool,
+}
+
+/// Ends when the journal has an entry. [`Sender::submit`] and [`Sender::complete`] must be called meanwhile.
+pub(crate) struct EntryWrite {
+    sender: Rc<Sender>,
+    turn: u64,
+}
+
+impl Sender {
+    pub(crate) fn new(journal: Arc<Journal>) -> Self {
+        let state = RefCell::default();
+        Self { journal, state }
+    }
+
+    /// Returns whether it holds room for a further entry with `bytes` of batches.
+    pub(crate) fn reserve(&self, bytes: usize) -> bool {
+        let (state, bytes_max) = (
+            &mut *self.state.borrow_mut(),
+            self.journal.limits.record_bytes_max,
+        );
+        let needed = RECORD_OVERHEAD_BYTES + state.open_bytes + (ENTRY_HEADER_BYTES + bytes) as u64;
+        let (held, wanted) = (
+            state.open.reserved_bytes,
+            needed.next_multiple_of(bytes_max / RESERVATIONS_PER_RECORD),
+        );
+        if held < needed && wanted <= bytes_max && self.journal.reserve(wanted - held) {
+            state.open.reserved_bytes = wanted;
+        }
+        needed <= state.open.reserved_bytes
+    }
+
+    /// Adds an entry. Returns its write, and the place of its batches if they are kept.
+    pub(crate) fn add(self: Rc<Self>, entry: NewEntry<'_>) -> (EntryWrite, Option<Kept>) {
+        let mut state = self.state.borrow_mut();
+        let turn = state.written_turns + state.queued.len() as u64;
+        let State {
+            open,
+            open_bytes,
+            copier,
+            ..
+        } = &mut *state;
+        let (attachment, bytes) = (entry.attachment.clone(), entry.batches.bytes);
+        *open_bytes += (ENTRY_HEADER_BYTES + bytes) as u64;
+        assert!(
+            RECORD_OVERHEAD_BYTES + *open_bytes <= open.reserved_bytes,
+            "an entry of {bytes} bytes has no room"
+        );
+        open.copies
+            .extend(copier.reserve(ENTRY_HEADER_BYTES + bytes));
+        let awaits_flush = self.journal.durability == Durability::Synced && !entry.is_flushed;
+        let header = Entry::header(
+            attachment.marker.number,
+            entry.position,
+            bytes,
+            awaits_flush,
+        );
+        copier.add([header.as_flattened(), &[]]);
+        let (start, kept) = (copier.open_bytes(), entry.is_kept.then(|| copier.keep()));
+        entry.batches.copy_to(copier);
+        open.list.push(Added {
+            attachment,
+            position: entry.position,
+            offset: entry.offset,
+            copy: open.copies.len(),
+            bytes: start..start + bytes,
+        });
+        drop(state);
+        (EntryWrite { sender: self, turn }, kept)
+    }
+
+    /// Queues the entries of this turn. The writer uses `waker` when [`Sender::complete`] has work.
+    pub(crate) fn submit(&self, waker: &Waker) {
+        let state = &mut *self.state.borrow_mut();
+        if state.open.reserved_bytes == 0 {
+            return;
+        }
+        state.open.copies.extend(state.copier.take());
+        state.open.waker = Some(waker.clone());
+        let needed = match std::mem::take(&mut state.open_bytes) {
+            0 => 0,
+            bytes => RECORD_OVERHEAD_BYTES + bytes,
+        };
+        let unused_bytes = state.open.reserved_bytes - needed;
+        state
+            .queued
+            .extend(self.journal.queue(&mut state.open, unused_bytes));
+    }
+
+    /// Takes the results of the writer. The calling task must then poll its own [`EntryWrite`]s, since only other
+    /// tasks are woken.
+    pub(crate) fn complete(&self, own: &Waker, on_sync: fn(Duration)) {
+        let state = &mut *self.state.borrow_mut();
+        let before = state.queued.len();
+        while let Some(outcome) = state
+            .queued
+            .front()
+            .and_then(|it| self.journal.outcome(*it))
+        {
+            state.queued.pop_front();
+            match outcome {
+                Ok(()) => state.written_turns += 1,
+                Err(failure) => state.failure = Some(failure.clone()),
+            }
+        }
+        if state.queued.len() == before {
+            return;
+        }
+        // Only one of the shards counts a sync.
+        let nanos = &self.journal.sync_nanos;
+        if nanos.load(Relaxed) > 0
+            && let nanos @ 1.. = nanos.swap(0, Relaxed)
+        {
+            on_sync(Duration::from_nanos(nanos));
+        }
+        let others = state.waiting.drain(..).filter(|it| !it.will_wake(own));
+        others.for_each(Waker::wake);
+    }
+
+    /// Whether its journal takes no more entries, and all results were taken.
+    pub(super) fn has_ended(&self) -> bool {
+        let state = self.state.borrow();
+        self.journal.is_closed() && state.queued.is_empty() && state.open.reserved_bytes == 0
+    }
+}
+
+impl EntryWrite {
+    pub(crate) fn disk(&self) -> MountedFileSystem {
+        self.sender.journal.disk
+    }
+
+    pub(crate) fn durability(&self) -> Durability {
+        self.sender.journal.durability
+    }
+}
+
+impl std::fmt::Debug for EntryWrite {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} in turn {}", self.sender.journal.id, self.turn)
+    }
+}
+
+impl Future for EntryWrite {
+    type Output = Result<(), LogWriteFailure>;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let mut state = self.sender.state.borrow_mut();
+        if self.turn < state.written_turns {
+            return Poll::Ready(Ok(()));
+        }
+        if let Some(failure) = &state.failure {
+            return Poll::Ready(Err(failure.clone()));
+        }
+        if !state.waiting.iter().any(|it| it.will_wake(context.waker())) {
+            state.waiting.push(context.waker().clone());
+        }
+        Poll::Pending
+    }
+}
