@@ -1,7 +1,7 @@
 //! The object store of tiered storage: a directory or an S3 bucket with the objects of Aiven's plugin.
 //!
 //! [`Store`] is the interface. `format` has keys and manifests, `backend` moves bytes, `read` serves consumers from a
-//! cache, and `write` uploads and deletes. Reading and writing each have a `worker` thread, a `throttle` and
+//! cache, and `write` uploads and deletes. Reading and writing each have a `worker`, a `throttle` and
 //! their own `memory`.
 //!
 //! Must not know which segments belong to a log, or their states. Invariant: a batch is uploaded or served only

@@ -29,7 +29,7 @@ const WRITE_STALL_MAX: Duration = Duration::from_secs(30);
 /// How often memory that is no longer needed is freed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A directory or a bucket, with a thread for reads and one of low priority for changes. The threads end with the
+/// A directory or a bucket, with threads for reads and others of low priority for changes. They end with the
 /// last clone.
 #[derive(Clone)]
 pub struct Store(Arc<Parts>);

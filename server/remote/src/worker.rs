@@ -1,9 +1,9 @@
-//! Runs futures on a thread of the store, for callers on any executor.
+//! Runs futures on the threads of the store, for callers on any executor.
 
 use std::io;
 
 use futures_util::StreamExt;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot;
 
 use crate::{ErrorKind, Result};
@@ -19,38 +19,40 @@ pub(crate) enum Priority {
     Background,
 }
 
-/// A thread with a runtime. It ends when this is dropped.
+/// A runtime with a thread for each four cores and at least two, since transfers copy, encrypt and check all their bytes. It ends when this is dropped.
 pub(crate) struct Worker {
     pub handle: Handle,
-    _stop: oneshot::Sender<()>,
+    runtime: Option<Runtime>,
 }
 
 impl Worker {
     pub fn start(name: &str, priority: Priority) -> io::Result<Worker> {
-        let runtime = Builder::new_current_thread()
+        let mut builder = Builder::new_multi_thread();
+        builder
             .enable_all()
             .thread_name(name)
+            .worker_threads((ring::affinity::shared_cores()?.len() / 4).max(2))
             .max_blocking_threads(BLOCKING_THREADS_MAX)
-            .build()?;
-        let handle = runtime.handle().clone();
-        let (stop, stopped) = oneshot::channel();
-        ring::affinity::spawn_unpinned(name, move || {
+            // object_store would log each retry. Callers log the final errors, at a limited rate.
+            .on_thread_start(|| {
+                std::mem::forget(tracing::dispatcher::set_default(&tracing::Dispatch::none()))
+            });
+        // Its threads inherit the CPUs and the priority of the one that builds it.
+        let building = ring::affinity::spawn_unpinned(name, move || {
             if priority == Priority::Background {
                 // Where this is denied, the work has the normal priority.
                 let _ = ring::set_background_policy();
             }
-            // object_store would log each retry. Callers log the final errors, at a limited rate.
-            let _silence = tracing::dispatcher::set_default(&tracing::Dispatch::none());
-            let _ = runtime.block_on(stopped);
-            runtime.shutdown_background();
-        })?;
+            builder.build()
+        });
+        let runtime = building?.join().expect("a panic ends the process")?;
         Ok(Worker {
-            handle,
-            _stop: stop,
+            handle: runtime.handle().clone(),
+            runtime: Some(runtime),
         })
     }
 
-    /// Runs `work` on the thread, until it ends or the returned future is dropped.
+    /// Runs `work` on its threads, until it ends or the returned future is dropped.
     pub async fn run<T: Send + 'static>(
         &self,
         work: impl Future<Output = Result<T>> + Send + 'static,
@@ -64,6 +66,15 @@ impl Worker {
             }
         });
         receiver.await.unwrap_or_else(stopped)
+    }
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        self.runtime
+            .take()
+            .into_iter()
+            .for_each(Runtime::shutdown_background);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Gives memory and quota to downloads: in order to those that a reader waits for, and what is left to read-ahead.
 //!
-//! Only the worker allocates, so memory that was found free stays free until its next await.
+//! Memory is allocated only under `allocating`, so what was found free there stays free.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::Reader;
 use crate::memory::{Buffer, Memory};
-use crate::{ErrorKind, Result};
+use crate::{ErrorKind, Result, lock};
 
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// How often the first in line looks for blocks that may be evicted by now.
@@ -23,6 +23,7 @@ pub(super) struct Admission {
     bytes_max: usize,
     /// Held by the download that is first in line.
     line: Mutex<()>,
+    allocating: std::sync::Mutex<()>,
     /// Has a second reference while that download waits for memory to be freed.
     exhausted: Arc<()>,
 }
@@ -42,6 +43,7 @@ impl Admission {
             memory: Memory::new(spare_bytes_max),
             bytes_max,
             line: Mutex::new(()),
+            allocating: std::sync::Mutex::default(),
             exhausted: Arc::default(),
         }
     }
@@ -63,11 +65,18 @@ impl Admission {
     ) -> Result<Buffers> {
         let admitted = timeout(WAIT_MAX, async {
             let _first = self.line.lock().await;
-            while !self.make_room(lengths, self.bytes_max, evict) && self.memory.used_bytes() > 0 {
+            loop {
+                {
+                    let _allocating = lock(&self.allocating);
+                    if self.make_room(lengths, self.bytes_max, evict)
+                        || self.memory.used_bytes() == 0
+                    {
+                        return self.allocate(lengths);
+                    }
+                }
                 let _exhausted = self.exhausted.clone();
                 let _ = timeout(RECHECK_INTERVAL, self.memory.freed.notified()).await;
             }
-            self.allocate(lengths)
         });
         admitted
             .await
@@ -113,6 +122,7 @@ impl Reader {
     pub(super) fn try_admit(&self, lengths: Buffers<usize>, share: f64) -> Option<Buffers> {
         let bytes_max = (self.admission.bytes_max as f64 * share) as usize;
         let evict = || self.blocks.evict(ABANDONED_AFTER);
+        let _allocating = lock(&self.admission.allocating);
         if self.admission.has_waiters() || !self.admission.make_room(lengths, bytes_max, &evict) {
             return None;
         }
