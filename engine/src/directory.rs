@@ -72,7 +72,7 @@ pub struct LogDirectory {
     /// Read when the first log is opened, which also removes the marker.
     opened: OnceLock<LogDirectoryCheckpoints>,
     written_starts: Mutex<log_starts::Written>,
-    health: Arc<LogDirectoryHealth>,
+    pub(crate) health: Arc<LogDirectoryHealth>,
     lock: LogDirectoryLock,
 }
 
@@ -146,12 +146,15 @@ impl LogDirectory {
     pub fn replay_all(all: &[PathBuf]) {
         let has_journals = |it: &&PathBuf| replay::has_journals(it).unwrap_or(false);
         let paths = Vec::from_iter(all.iter().filter(has_journals));
-        std::thread::scope(|scope| {
-            for path in paths.iter().filter(|_| paths.len() > 1) {
-                let thread = std::thread::Builder::new().name("replay".to_owned());
-                let _ = thread.spawn_scoped(scope, move || drop(Self::open_among(*path, all)));
-            }
-        });
+        // Each replay takes memory, so a small node runs few at a time.
+        for some in paths.chunks(ring::cores()).filter(|it| it.len() > 1) {
+            std::thread::scope(|scope| {
+                for path in some {
+                    let thread = std::thread::Builder::new().name("replay".to_owned());
+                    let _ = thread.spawn_scoped(scope, move || drop(Self::open_among(*path, all)));
+                }
+            });
+        }
     }
 
     /// The replay also finds partitions that were moved by hand within `all` log directories. None of their logs may be open.

@@ -63,7 +63,7 @@ pub use executor::{
 pub use file_map::MappedFile;
 pub use io_interface::KernelIoInterfaceKind;
 pub use offload::{
-    LowPriorityThreadPool, block_on, compute, offload, offload_concurrent, offload_remote,
+    LowPriorityThreadPool, block_on, compute, cores, offload, offload_concurrent, offload_remote,
     start_spare_thread,
 };
 pub use page_cache::write_back_and_evict;

@@ -130,30 +130,29 @@ pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     }
 }
 
-/// Starts a thread that helps out once the process may start no more.
+/// Starts a thread that helps out once the process may start no more. It must not wait for other calls, so the pool
+/// whose calls may do that gets its first thread too.
 pub fn start_spare_thread() {
+    CONCURRENT.start(Box::new(|| {}));
     SPARE.start(Box::new(|| {}));
 }
 
 /// The number of cores, from which the pools take their limits.
-pub(crate) fn cores() -> usize {
+pub fn cores() -> usize {
     affinity::shared_cores().map_or(1, |cores| cores.len())
 }
 
 impl LowPriorityThreadPool {
-    /// Starts `threads` threads.
-    ///
-    /// # Panics
-    /// If a thread cannot be started.
+    /// Starts `threads` threads. Those that cannot be started now are started when they are needed.
     #[must_use]
     pub fn start(name: &str, threads: usize) -> Self {
         let mut helpers = BlockingCallThreadPool::new(name, threads);
         // If this fails, the thread keeps its normal priority.
         helpers.prepare = || drop(priority::set_background_policy());
-        helpers.queue.lock().threads = threads;
-        for _ in 0..threads {
-            helpers.add_thread().expect("cannot start a thread");
-        }
+        let started = (0..threads)
+            .filter(|_| helpers.add_thread().is_ok())
+            .count();
+        helpers.queue.lock().threads = started;
         Self { helpers }
     }
 
@@ -202,7 +201,8 @@ impl BlockingCallThreadPool {
                 Err(_) if state.threads > 0 => {}
                 Err(error) => {
                     state.threads += 1;
-                    self.use_spare_thread(&error);
+                    drop(state);
+                    return self.use_spare_thread(&error);
                 }
             }
         }
@@ -220,13 +220,8 @@ impl BlockingCallThreadPool {
             !std::ptr::eq(self, &*SPARE),
             "cannot start a thread: {error}"
         );
-        let (queue, error) = (self.queue.clone(), error.to_string());
-        SPARE.start(Box::new(move || {
-            LINE.call_once(|| tracing::warn!(%error, "cannot start a thread, so calls to the disks wait for each other; raise the limit on processes (ulimit -u, TasksMax)"));
-            while let Some(job) = queue.next_or_leave() {
-                job();
-            }
-        }));
+        LINE.call_once(|| tracing::warn!(%error, "cannot start a thread, so calls to the disks wait for each other; raise the limit on processes (ulimit -u, TasksMax)"));
+        self.queue.clone().run_on_spare_thread();
     }
 
     fn add_thread(&self) -> std::io::Result<()> {
@@ -297,11 +292,18 @@ impl BlockingCallQueue {
         state.jobs.pop_front()
     }
 
-    /// Like `next`, for a thread that does not wait for a job.
-    fn next_or_leave(&self) -> Option<BlockingJob> {
-        let mut state = self.lock();
-        state.threads -= usize::from(state.jobs.is_empty());
-        state.jobs.pop_front()
+    /// The pools take turns there, with one job each.
+    fn run_on_spare_thread(self: Arc<Self>) {
+        SPARE.start(Box::new(move || {
+            let mut state = self.lock();
+            let Some(job) = state.jobs.pop_front() else {
+                state.threads -= 1;
+                return;
+            };
+            drop(state);
+            job();
+            self.run_on_spare_thread();
+        }));
     }
 
     fn lock(&self) -> MutexGuard<'_, QueuedBlockingCalls> {

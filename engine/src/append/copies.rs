@@ -286,7 +286,6 @@ mod tests {
         assert_eq!(pool().in_use_bytes(), 0);
     }
 
-    /// As that of a journal whose disk stalls.
     #[test]
     fn an_open_copy_outlasts_its_expiry() {
         let mut copier = Copier::default();

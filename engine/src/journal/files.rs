@@ -64,13 +64,11 @@ struct Place {
     marks: Arc<Marks>,
 }
 
-/// Decides which of a node's log directories may have journals. To be called before their logs are loaded.
-pub fn configure(directories: &[&LogDirectory], setting: Setting) {
-    let marks = Arc::new(Marks::new(
-        directories.iter().map(|it| it.path().to_owned()),
-    ));
-    // All of them were replayed.
-    marks.clear();
+/// Decides which log directories may have journals. They are those that were opened of the node's `count`. To be called before
+/// their logs are loaded.
+pub fn configure(directories: &[&LogDirectory], count: usize, setting: Setting) {
+    let opened = Vec::from_iter(directories.iter().map(|it| (it.path(), &it.health)));
+    let marks = Arc::new(Marks::new(&opened, count));
     for it in directories {
         match is_on(it, setting) {
             Ok(true) => drop(it.health().journals.place.set(Place {

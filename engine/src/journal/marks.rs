@@ -5,33 +5,58 @@
 //! one is removed. So that mark without a file shows that somebody has deleted it.
 
 use super::format::JournalId;
+use crate::directory::health::LogDirectoryHealth;
 use crate::directory::meta_properties::{JournalMark, MetaProperties};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
-/// Each directory with its journals, which are locked while its mark is changed.
 #[derive(Debug)]
-pub(super) struct Marks(Vec<(PathBuf, Mutex<BTreeSet<JournalId>>)>);
+pub(super) struct Marks {
+    directories: Vec<Directory>,
+    /// A directory that could not be opened may have a journal of an earlier run.
+    is_journal_away: bool,
+}
+
+#[derive(Debug)]
+struct Directory {
+    path: PathBuf,
+    health: Weak<LogDirectoryHealth>,
+    /// Locked while its mark is changed.
+    journals: Mutex<BTreeSet<JournalId>>,
+}
 
 impl Marks {
-    pub(super) fn new(directories: impl Iterator<Item = PathBuf>) -> Self {
-        Self(directories.map(|it| (it, Mutex::default())).collect())
+    /// For the directories that were opened, and so replayed, of the node's `count`. Removes their marks if those are all.
+    pub(super) fn new(opened: &[(&Path, &Arc<LogDirectoryHealth>)], count: usize) -> Self {
+        let is_marked = |path| MetaProperties::mark(path).is_ok_and(|it| it.is_some());
+        let directories = opened.iter().map(|(path, health)| Directory {
+            path: path.to_path_buf(),
+            health: Arc::downgrade(health),
+            journals: Mutex::default(),
+        });
+        let marks = Self {
+            directories: directories.collect(),
+            is_journal_away: opened.len() < count && opened.iter().any(|it| is_marked(it.0)),
+        };
+        marks.clear();
+        marks
     }
 
     /// To be called before the journal takes an entry.
     pub(super) fn add(&self, directory: &Path, id: JournalId) -> io::Result<()> {
-        for (other, _) in self.0.iter().filter(|it| it.0 != directory) {
-            let journals = self.journals_of(other);
-            // A failed disk must not keep the others from their journals.
+        for other in self.online().filter(|it| it.path != directory) {
+            let journals = other.journals();
+            // A failing disk must not keep the others from their journals.
             if journals.is_empty()
-                && let Err(error) = MetaProperties::set_mark(other, Some(JournalMark::Elsewhere))
+                && let Err(error) =
+                    MetaProperties::set_mark(&other.path, Some(JournalMark::Elsewhere))
             {
                 tracing::warn!(%error, "cannot mark a log directory; after a crash, replay the journals before Kafka starts");
             }
         }
-        let mut journals = self.journals_of(directory);
+        let mut journals = self.find(directory).journals();
         MetaProperties::set_mark(directory, Some(JournalMark::Here))?;
         journals.insert(id);
         Ok(())
@@ -39,34 +64,43 @@ impl Marks {
 
     /// To be called before the journal's file is removed.
     pub(super) fn remove(&self, directory: &Path, id: JournalId) -> io::Result<()> {
-        let mut journals = self.journals_of(directory);
+        let has_others = self.directories.len() > 1 || self.is_journal_away;
+        let mut journals = self.find(directory).journals();
         journals.remove(&id);
         match journals.is_empty() {
-            true => MetaProperties::set_mark(
-                directory,
-                (self.0.len() > 1).then_some(JournalMark::Elsewhere),
-            ),
+            true => {
+                MetaProperties::set_mark(directory, has_others.then_some(JournalMark::Elsewhere))
+            }
             false => Ok(()),
         }
     }
 
     /// Removes all marks, unless a journal is left. No journal may be created meanwhile.
     pub(super) fn clear(&self) {
-        if self.0.iter().all(|it| self.journals_of(&it.0).is_empty()) {
-            for (directory, _) in &self.0 {
-                if let Err(error) = MetaProperties::set_mark(directory, None) {
-                    tracing::warn!(%error, "cannot remove the mark of journals; run `chiplog segments replay` before Kafka starts");
-                }
+        if self.is_journal_away || self.directories.iter().any(|it| !it.journals().is_empty()) {
+            return;
+        }
+        for it in self.online() {
+            if let Err(error) = MetaProperties::set_mark(&it.path, None) {
+                tracing::warn!(%error, "cannot remove the mark of journals; run `chiplog segments replay` before Kafka starts");
             }
         }
     }
 
-    fn journals_of(&self, directory: &Path) -> MutexGuard<'_, BTreeSet<JournalId>> {
-        let found = self.0.iter().find(|it| it.0 == directory);
-        found
-            .expect("a directory of the node")
-            .1
-            .lock()
-            .expect("lock poisoned")
+    fn online(&self) -> impl Iterator<Item = &Directory> {
+        let is_online =
+            |it: &&Directory| it.health.upgrade().is_some_and(|it| it.failure().is_none());
+        self.directories.iter().filter(is_online)
+    }
+
+    fn find(&self, path: &Path) -> &Directory {
+        let found = self.directories.iter().find(|it| it.path == path);
+        found.expect("a directory of the node")
+    }
+}
+
+impl Directory {
+    fn journals(&self) -> MutexGuard<'_, BTreeSet<JournalId>> {
+        self.journals.lock().expect("lock poisoned")
     }
 }

@@ -11,11 +11,9 @@ use crate::disk;
 use crate::disk::reserves::essential;
 use ring::DiskCallKind;
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 use std::time::{Duration, Instant};
 
-/// The number of threads for a pass that has fallen behind.
-const THREADS_MAX: usize = 8;
 const SYNCS_PER_THREAD_MIN: usize = 16;
 const WRITES_PER_THREAD_MIN: usize = 128;
 /// A pass makes its next step when the journal has grown by this much.
@@ -160,7 +158,9 @@ impl Journal {
                 .map(|it| call(it, durability))
                 .fold(Ok(()), Result::and)
         };
-        let mut parts = all.chunks(all.len().div_ceil(THREADS_MAX).max(per_thread_min));
+        // Several threads are for a pass that has fallen behind. Requests wait for other calls of the same pools.
+        static THREADS_MAX: LazyLock<usize> = LazyLock::new(|| (ring::cores() / 2).max(8));
+        let mut parts = all.chunks(all.len().div_ceil(*THREADS_MAX).max(per_thread_min));
         let own = parts.next().unwrap_or_default();
         let start = |part: Vec<_>| disk::offload(self.disk, kind, move || call_each(&part));
         let others = Vec::from_iter(parts.map(<[_]>::to_vec).map(start));

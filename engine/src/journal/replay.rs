@@ -33,6 +33,9 @@ use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+/// The journals that an earlier release has removed. A power loss can have brought back their markers.
+const REMOVED: &str = "chiplog.removed-journals";
+
 /// The result of a replay.
 #[derive(Debug, Default)]
 pub struct Replayed {
@@ -80,6 +83,14 @@ pub fn may_lack_batches(segment: &Path) -> bool {
 /// Fails if a partition needs a journal that none of `all` directories has, which a replay would report as lost for good.
 /// `advice` ends the message.
 pub fn require_journals(directory: &Path, all: &[PathBuf], advice: &str) -> io::Result<()> {
+    if all.len() == 1
+        && MetaProperties::mark(directory).is_ok_and(|it| it == Some(JournalMark::Elsewhere))
+    {
+        return Err(refusal(
+            directory,
+            &format!("another log directory of its node had a journal, {advice}"),
+        ));
+    }
     // What cannot be read fails later, in the replay or for its own log.
     let journals = journals_in(directory).unwrap_or_default();
     let marked = marked_for(directory, &journals, all).unwrap_or_default();
@@ -255,7 +266,13 @@ impl Replayed {
             }
         }
         for it in marked.iter().filter(|it| it.lacks_journal(journals)) {
-            let loss = it.loss(("is missing", Durability::Synced), None, mode)?;
+            let removed = atomic_file::read(&directory.join(REMOVED)).ok().flatten();
+            let durability =
+                match removed.is_some_and(|all| all.contains(&it.marker.journal.to_string())) {
+                    true => Durability::Written,
+                    false => Durability::Synced,
+                };
+            let loss = it.loss(("is missing", durability), None, mode)?;
             replayed.losses.push(loss);
         }
         if marked.is_empty()

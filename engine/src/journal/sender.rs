@@ -38,6 +38,8 @@ struct State {
     /// Those of this turn.
     open: Entries,
     open_bytes: u64,
+    /// The writes of this turn that got no room. After the first it asks for no more.
+    overflows: u64,
     /// Has the last entries of `open`.
     copier: Copier,
     /// The tickets of the turns that are not written yet.
@@ -85,10 +87,19 @@ impl Sender {
             state.open.reserved_bytes,
             needed.next_multiple_of(bytes_max / RESERVATIONS_PER_RECORD),
         );
-        if held < needed && wanted <= bytes_max && self.journal.reserve(wanted - held) {
+        if held < needed
+            && wanted <= bytes_max
+            && state.overflows == 0
+            && self.journal.reserve(wanted - held)
+        {
             state.open.reserved_bytes = wanted;
         }
         needed <= state.open.reserved_bytes
+    }
+
+    /// Counts a write that goes to its segment for lack of room or memory.
+    pub(super) fn on_overflow(&self) {
+        self.state.borrow_mut().overflows += 1;
     }
 
     /// Adds an entry. Returns its write, and the place of its batches if they are kept.
@@ -133,6 +144,9 @@ impl Sender {
     /// Queues the entries of this turn. The writer uses `waker` when [`Sender::complete`] has work.
     pub(crate) fn submit(&self, waker: &Waker) {
         let state = &mut *self.state.borrow_mut();
+        if let overflows @ 1.. = std::mem::take(&mut state.overflows) {
+            (self.journal.health.journals.overflows).fetch_add(overflows, Relaxed);
+        }
         if state.open.reserved_bytes == 0 {
             return;
         }

@@ -10,7 +10,6 @@ use ring::buffer::pool;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -41,7 +40,7 @@ impl Senders {
         let pool = pool();
         let fits = pool.in_use_bytes() < pool.limit_bytes() / 2 && sender.reserve(bytes);
         if !fits {
-            log.health.journals.overflows.fetch_add(1, Relaxed);
+            sender.on_overflow();
         }
         fits.then_some(sender)
     }

@@ -82,7 +82,7 @@ impl std::ops::Deref for Open {
 }
 
 fn turn_on(world: &mut World) -> Result<(), Stop> {
-    configure(&[world.directory()], Setting::Auto);
+    configure(&[world.directory()], 1, Setting::Auto);
     world
         .directory()
         .health()

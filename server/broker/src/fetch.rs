@@ -80,7 +80,7 @@ impl PerShardService for OnceCell<Rc<Fetches>> {}
 enum Row {
     // To a part.
     Read(ReadRequest),
-    Watch(u64),
+    Watch { session: u64, bytes: u64 },
     EndSession(u64),
     // From a part.
     Results(ReadResponse),
@@ -160,7 +160,7 @@ impl Fetches {
     fn receive(self: &Rc<Self>, shard: &Rc<Shard>, row: Row) {
         match row {
             Row::Read(request) => self.read_part(shard, request),
-            Row::Watch(session) => self.watch_part(session),
+            Row::Watch { session, bytes } => self.watch_part(session, bytes),
             Row::EndSession(session) => self.end_part(session),
             Row::Results(response) => self.on_read(shard, response),
             Row::News(part, news) => self.on_news(shard, part, news),

@@ -310,9 +310,10 @@ impl LogDirectories {
     }
 
     /// Decides which directories may have journals, before their logs are loaded. Blocking.
-    pub fn configure_journals(&self, setting: engine::journal::Setting) {
+    pub fn configure_journals(&self, config: &config::ServerConfig) {
         let usable = (0..self.for_partitions).filter(|n| self.is_usable(*n));
-        engine::journal::configure(&Vec::from_iter(usable.map(|n| &self.all[n])), setting);
+        let usable = Vec::from_iter(usable.map(|n| &self.all[n]));
+        engine::journal::configure(&usable, config.log_dirs.len(), config.journal);
     }
 
     /// Removes the journals, after all logs are closed. Blocking.

@@ -1,10 +1,12 @@
 //! Runs futures on the threads of the store, for callers on any executor.
 
+use std::cell::Cell;
 use std::io;
 
 use futures_util::StreamExt;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot;
+use tracing::dispatcher::{self, DefaultGuard, Dispatch};
 
 use crate::{ErrorKind, Result};
 
@@ -12,6 +14,11 @@ use crate::{ErrorKind, Result};
 const BLOCKING_THREADS_MAX: usize = 16;
 /// How many small requests one caller sends at once.
 pub(crate) const PARALLEL_MAX: usize = 16;
+
+thread_local! {
+    /// object_store would log each retry. Callers log the final errors, at a limited rate.
+    static SILENCE: Cell<Option<DefaultGuard>> = const { Cell::new(None) };
+}
 
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Priority {
@@ -31,12 +38,9 @@ impl Worker {
         builder
             .enable_all()
             .thread_name(name)
-            .worker_threads((ring::affinity::shared_cores()?.len() / 4).max(2))
+            .worker_threads((ring::cores() / 4).max(2))
             .max_blocking_threads(BLOCKING_THREADS_MAX)
-            // object_store would log each retry. Callers log the final errors, at a limited rate.
-            .on_thread_start(|| {
-                std::mem::forget(tracing::dispatcher::set_default(&tracing::Dispatch::none()))
-            });
+            .on_thread_start(|| SILENCE.set(Some(dispatcher::set_default(&Dispatch::none()))));
         // Its threads inherit the CPUs and the priority of the one that builds it.
         let building = ring::affinity::spawn_unpinned(name, move || {
             if priority == Priority::Background {
@@ -88,7 +92,11 @@ pub(crate) async fn unblock<T: Send + 'static>(
     call: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let (sender, receiver) = oneshot::channel();
-    let call: Box<dyn FnOnce() + Send> = Box::new(|| drop(sender.send(call())));
+    let call: Box<dyn FnOnce() + Send> = Box::new(|| {
+        // This thread runs only our own code.
+        SILENCE.take();
+        drop(sender.send(call()));
+    });
     tokio::task::spawn_blocking(call);
     receiver.await.unwrap_or_else(stopped)
 }

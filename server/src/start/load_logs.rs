@@ -71,7 +71,7 @@ pub fn load(
         let topic = image.topic(&partition.topic)?;
         directory_of(topic.partition(partition.partition)?, config.node_id)
     };
-    directories.configure_journals(config.journal);
+    directories.configure_journals(config);
     let copies = directories.resolve_futures(&is_stray, &recorded);
     let live = config.with_dynamic(image);
     let threads = live.num_recovery_threads_per_data_dir.max(1);

@@ -383,6 +383,23 @@ fn a_moved_partition_waits_for_the_disk_with_its_journal() {
 }
 
 #[test]
+fn a_directory_stays_marked_until_all_of_its_node_are_replayed() {
+    let mut world = with_pending("large").0;
+    let (own, away) = (world.root.path().to_owned(), World::new());
+    world.directory = None;
+    let all = [own.clone(), away.root.path().to_owned()];
+    let directory = LogDirectory::open_among(&own, &all).unwrap();
+    configure(&[&directory], 2, Setting::Off);
+    assert_eq!(
+        MetaProperties::mark(&own).unwrap(),
+        Some(JournalMark::Elsewhere)
+    );
+    assert!(crate::journal::require_journals(&own, &all[..1], "").is_err());
+    configure(&[&directory], 1, Setting::Off);
+    assert_eq!(MetaProperties::mark(&own).unwrap(), None);
+}
+
+#[test]
 fn a_deleted_marker_is_found_but_not_that_of_a_deleted_log() {
     let world = &mut World::new();
     let mut shard = Shard::start(world, &["large", "written", "compacted"]).unwrap();
@@ -460,7 +477,7 @@ fn tools_know_that_a_segment_may_be_incomplete() {
 fn only_a_new_directory_has_journals_by_default() {
     let are_on = |world: &mut World, setting| {
         world.open().unwrap();
-        configure(&[world.directory()], setting);
+        configure(&[world.directory()], 1, setting);
         world.directory().health().journals.disk().is_some()
     };
     let (mut new, mut used) = (with_pending("large").0, World::new());

@@ -111,10 +111,10 @@ impl Fetches {
         // The part of this shard responds at once, so it gets its order when nothing is borrowed.
         let mut own = None;
         let step = wait.next(ring::timer::now(), |order| {
-            let (Order::Read(index) | Order::Watch(index)) = order;
+            let (Order::Read(index) | Order::Watch(index, _)) = order;
             let part = &mut fetch.session.parts[index];
             let row = match order {
-                Order::Watch(_) => Row::Watch(session),
+                Order::Watch(_, bytes) => Row::Watch { session, bytes },
                 Order::Read(_) => Row::Read(ReadRequest {
                     part: PartId {
                         shard: self.id,

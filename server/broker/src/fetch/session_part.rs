@@ -121,8 +121,10 @@ impl Fetches {
         });
     }
 
-    pub(super) fn watch_part(&self, session: u64) {
-        self.parts.borrow()[&session].changes.watch(Watch::Bytes);
+    pub(super) fn watch_part(&self, session: u64, bytes: u64) {
+        self.parts.borrow()[&session]
+            .changes
+            .watch(Watch::BytesAbove(bytes));
     }
 
     pub(super) fn end_part(&self, session: u64) {

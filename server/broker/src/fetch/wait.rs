@@ -12,13 +12,15 @@
 //! | at the deadline | it has found less |
 //! | earlier or later | a partition needs the store, see [`Fetch::with_store`] |
 //!
-//! Otherwise it sleeps, and adds up the bytes that its parts report. When those would be enough, the next round begins.
+//! Otherwise it sleeps, and adds up the bytes that its parts report. When those may be enough, the next round begins.
+//! A watched part may keep a share of the missing bytes to itself, so that a large `min.bytes` costs no report for each append.
 //!
 //! Must not know: clocks, shards, partitions. The caller keeps the order of the messages to and from each part. Invariants:
 //! - While a fetch sleeps, each part is watched, so it misses no record.
 //! - A response follows a round directly, and that round has read every part that had anything. So a sleeping fetch
 //!   needs to keep no records.
-//! - A response with less than `min.bytes` follows a round that has read all parts, since a report may be on its way.
+//! - A response with less than `min.bytes` follows a round that has read all parts, since a report may be on its way. Only
+//!   an urgent one does not. So only a response that has records or an error can lack a record that was just committed.
 
 #[cfg(test)]
 mod tests;
@@ -82,8 +84,8 @@ pub struct PartRead {
 pub enum Order {
     /// Read, and report nothing before the result.
     Read(usize),
-    /// Report once when there are bytes that were neither read nor reported.
-    Watch(usize),
+    /// Report once when more than this many bytes were neither read nor reported.
+    Watch(usize, u64),
 }
 
 /// What the caller does next.
@@ -103,8 +105,8 @@ enum Part {
     Unchanged,
     /// The next round reads it. Until then it reports nothing.
     Changed,
-    /// The next round reads it. Until then it may report once.
-    Watched,
+    /// The next round reads it. Until then it may report once, and must if it has more than this many bytes.
+    Watched(u64),
     Reading,
 }
 
@@ -136,7 +138,7 @@ impl Wait {
         if part == self.parts.len() {
             self.parts.push(Part::Changed);
         } else if self.parts[part] == Part::Unchanged {
-            self.parts[part] = Part::Watched;
+            self.parts[part] = Part::Watched(0);
         }
     }
 
@@ -177,7 +179,7 @@ impl Wait {
         match self.parts[part] {
             // The report was sent before the order arrived, so the read finds these bytes.
             Part::Reading => return,
-            Part::Unchanged | Part::Watched => self.parts[part] = Part::Changed,
+            Part::Unchanged | Part::Watched(_) => self.parts[part] = Part::Changed,
             Part::Changed => panic!("part {part} has reported {news:?} without being watched"),
         }
         if let Some(fetch) = &mut self.fetch {
@@ -213,8 +215,20 @@ impl Wait {
             }
             let expected = found.saturating_add(fetch.reported_bytes);
             let until = fetch.responds_at(expected, linger, now);
-            if fetch.phase != Phase::New && fetch.reported_bytes != UNKNOWN_BYTES && now < until {
-                return self.sleep(until, &mut send);
+            // The parts may have this many more bytes without the fetch having enough.
+            let missing = fetch.demand.min_bytes.saturating_sub(expected);
+            let allowed = if fetch.found.needs_store() {
+                0
+            } else {
+                missing.saturating_sub(1)
+            };
+            let unreported = self.parts.iter().map(Part::unreported_bytes_max).sum();
+            if fetch.phase != Phase::New
+                && fetch.reported_bytes != UNKNOWN_BYTES
+                && now < until
+                && let Some(free) = allowed.checked_sub(unreported)
+            {
+                return self.sleep(until, free, &mut send);
             }
             let is_last = now >= fetch.demand.deadline || is_due && !has_enough;
             let reads_all = is_last || fetch.phase == Phase::New && fetch.demand.is_follower;
@@ -230,13 +244,15 @@ impl Wait {
         }
     }
 
-    fn sleep(&mut self, until: Instant, send: &mut impl FnMut(Order)) -> Step {
+    /// The parts share half of the `free` bytes, so that one report does not use up the rest.
+    fn sleep(&mut self, until: Instant, free: u64, send: &mut impl FnMut(Order)) -> Step {
+        let share = free / (2 * self.parts.len().max(1) as u64);
         self.fetch.as_mut().expect("a fetch runs").phase = Phase::Sleeping;
         for (index, part) in self.parts.iter_mut().enumerate() {
             assert_ne!(*part, Part::Reading, "a fetch sleeps between rounds");
             if *part == Part::Changed {
-                *part = Part::Watched;
-                send(Order::Watch(index));
+                *part = Part::Watched(share);
+                send(Order::Watch(index, share));
             }
         }
         Step::Sleep(until)
@@ -253,6 +269,15 @@ impl Wait {
         Step::Respond {
             has_missed_download: fetch.found.is_downloading
                 && fetch.store_needed_since.is_some_and(is_late),
+        }
+    }
+}
+
+impl Part {
+    fn unreported_bytes_max(&self) -> u64 {
+        match self {
+            Part::Watched(bytes) => *bytes,
+            Part::Unchanged | Part::Changed | Part::Reading => 0,
         }
     }
 }

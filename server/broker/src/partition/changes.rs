@@ -50,7 +50,7 @@ pub struct News {
 #[derive(Clone, Copy)]
 pub enum Watch {
     Nothing,
-    Bytes,
+    BytesAbove(u64),
     AnyChange,
 }
 
@@ -114,7 +114,7 @@ impl Changes {
     pub fn is_due(&self) -> bool {
         self.news.get().is_some_and(|news| match self.watch.get() {
             Watch::Nothing => false,
-            Watch::Bytes => news.bytes > 0,
+            Watch::BytesAbove(bytes) => news.bytes > bytes,
             Watch::AnyChange => true,
         })
     }

@@ -258,10 +258,14 @@ fn requests_with_and_without_a_task_reach_other_shards_in_order() {
 
 #[test]
 fn a_synced_journal_spares_each_partition_its_flush_and_costs_it_no_allocation() {
-    let settings = [("num.shards", "1"), ("log.flush.interval.messages", "1")];
+    let settings = [
+        ("num.shards", "1"),
+        ("log.flush.interval.messages", "1"),
+        ("chiplog.journal", "on"),
+    ];
     let mut client = Client::of(TestNode::alone(MANY, &settings));
     let directories = &client.node.shard.node.directories;
-    directories.configure_journals(engine::journal::Setting::On);
+    directories.configure_journals(&client.node.shard.node.config);
     // Journals are created when the load has lasted. Until then each partition has a task for its flush.
     let deadline = std::time::Instant::now() + 3 * LATE;
     for round in 0.. {

@@ -87,7 +87,7 @@ impl ModelPart {
             return true;
         }
         match self.orders.pop_front() {
-            Some(Order::Watch(_)) => self.changes.watch(Watch::Bytes),
+            Some(Order::Watch(_, bytes)) => self.changes.watch(Watch::BytesAbove(bytes)),
             Some(Order::Read(_)) => {
                 let found = Found {
                     bytes: self.bytes,
@@ -150,7 +150,7 @@ impl Model {
         };
         let waits = demand.min_bytes > 0 && self.now < demand.deadline;
         *step = self.wait.next(self.now, |order| {
-            let (Order::Read(index) | Order::Watch(index)) = order;
+            let (Order::Read(index) | Order::Watch(index, _)) = order;
             let part = &mut self.parts[index];
             assert!(
                 !(part.is_idle && part.messages.is_empty() && waits && !demand.is_follower),
@@ -185,15 +185,15 @@ impl Model {
         self.has_read_error = false;
     }
 
-    /// Delivers all messages. A fetch may then only sleep if it has a reason.
-    fn settle(&mut self) {
+    /// Delivers all messages. A fetch may then only sleep if it has a reason. Returns the number of steps.
+    fn settle(&mut self) -> usize {
         let mut steps = 0;
         while (0..self.parts.len()).any(|it| self.parts[it].work(true) || self.receive(it)) {
             steps += 1;
             assert!(steps < 100 * self.parts.len(), "the messages do not end");
         }
         let Some((demand, step, _)) = self.fetch else {
-            return;
+            return steps;
         };
         let Step::Sleep(until) = step else {
             panic!("no result is on its way, but the step is {step:?}");
@@ -202,6 +202,7 @@ impl Model {
         let lingers = demand.is_follower && until <= self.now + LINGER_TIME;
         assert!(bytes < demand.min_bytes || lingers, "{bytes} bytes wait");
         assert!(self.parts.iter().all(|it| !it.has_error));
+        steps
     }
 
     fn step(&mut self, rng: &mut Rng) {
@@ -222,7 +223,7 @@ impl Model {
             14..45 => _ = part.work(rng.one_in(2)),
             45..75 => _ = self.receive(index),
             75..85 if self.fetch.is_none() => self.begin(rng),
-            75..92 => self.settle(),
+            75..92 => _ = self.settle(),
             _ => {
                 self.now += Duration::from_micros(rng.one_of(&[100, 100, 2_000, 200_000]));
                 self.advance();
@@ -248,6 +249,38 @@ fn a_fetch_misses_no_record_and_responds_neither_early_nor_late() {
             (0..2_000).for_each(|_| model.step(&mut rng));
             assert!(model.responses[0] > 0, "{:?}", model.responses);
         });
+    }
+}
+
+#[test]
+fn a_large_min_bytes_costs_few_messages() {
+    const APPENDS: usize = 10_000;
+    for (parts, messages_max) in [(1, 100), (16, 2_000), (64, 6_000)] {
+        let now = Instant::now();
+        let demand = demand(100 * APPENDS as u64, now + ms(500));
+        let mut model = Model {
+            wait: Wait::default(),
+            parts: Vec::from_iter((0..parts).map(|_| ModelPart::new())),
+            is_follower: false,
+            now,
+            fetch: Some((demand, Step::Read, now)),
+            has_read_error: false,
+            responses: [0; 2],
+        };
+        (0..parts).for_each(|it| model.wait.on_named(it));
+        model.wait.begin(demand);
+        model.advance();
+        let mut messages = 0;
+        for append in 0..APPENDS {
+            let part = &mut model.parts[append % parts];
+            part.bytes += 100;
+            part.change(News::of_bytes(100));
+            if append == 0 || part.changes.is_due() {
+                messages += model.settle();
+            }
+        }
+        assert_eq!(model.responses, [1, 0]);
+        assert!(messages <= messages_max, "{messages} with {parts} parts");
     }
 }
 
