@@ -10,6 +10,7 @@ mod http;
 mod kraft;
 mod metrics_page;
 mod monitoring;
+mod node_limits;
 mod node_metrics;
 mod package;
 mod prometheus;

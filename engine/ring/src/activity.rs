@@ -11,7 +11,7 @@ const NOT_RUNNING: u64 = u64::MAX;
 
 /// The time of a runtime's last turn, for other threads. Clones share it.
 ///
-/// A runtime that waits makes no turns, so it needs a periodic timer to count as alive.
+/// A runtime that sleeps counts as alive until its next timer is due.
 #[derive(Clone, Debug)]
 pub struct RuntimeHeartbeat(Arc<RuntimeHeartbeatState>);
 
@@ -33,7 +33,7 @@ impl Default for RuntimeHeartbeat {
 }
 
 impl RuntimeHeartbeat {
-    /// The time since the last turn began. `None` before the runtime runs, and after it has ended.
+    /// The time since the last turn began, or since the next was due. `None` before the runtime runs, and after it has ended.
     pub fn since_last_turn(&self) -> Option<Duration> {
         let last_turn_ns = self.0.last_turn_ns.load(Ordering::Relaxed);
         let last_turn = Duration::from_nanos(last_turn_ns);
@@ -97,6 +97,12 @@ impl RuntimeBusyTimeTracker {
     pub(crate) fn begin_turn(&self, now: Instant) {
         if let Some(heartbeat) = &self.heartbeat {
             heartbeat.set(now);
+        }
+    }
+
+    pub(crate) fn sleep_until(&self, deadline: Instant) {
+        if let Some(heartbeat) = &self.heartbeat {
+            heartbeat.set(deadline);
         }
     }
 

@@ -1,4 +1,4 @@
-//! Pooled buffers for received data. Their memory is reused, and its amount is limited per thread.
+//! Pooled buffers for received data. Their memory is reused, and its amount has one limit for a group of threads.
 //!
 //! A new page costs a page fault and zeroing, about as much as copying into it twice, so memory is
 //! kept and reused. A [`PooledBuffer`] is uniquely owned and grows only as bytes arrive.
@@ -16,13 +16,17 @@
 use bytes::Bytes;
 use std::ops::{Deref, DerefMut};
 
+mod free_blocks;
+mod group;
 mod memory;
 mod pool;
 #[cfg(test)]
 mod tests;
 
+pub use group::PoolGroup;
 use pool::PooledBufferBlock;
-pub use pool::{BufferPoolCounters, MemoryCharge, POISON, pool};
+pub(crate) use pool::join;
+pub use pool::{BufferPoolCounters, MemoryCharge, POISON, pool, report_use};
 
 /// The sizes of pooled blocks. A buffer grows from one to the next, at most four-fold, so that an
 /// incomplete frame uses at most a small multiple of the bytes received.
@@ -242,8 +246,8 @@ impl AsRef<[u8]> for PooledBufferBytesOwner {
     }
 }
 
-/// The pooled size for `bytes`; above the largest, the next power of two.
-fn class_at_least(bytes: usize) -> usize {
+/// The capacity of a buffer for `bytes`: a pooled size, or above the largest the next power of two.
+pub fn class_at_least(bytes: usize) -> usize {
     let class = CLASS_BYTES.iter().find(|&&class| class >= bytes);
     class.copied().unwrap_or_else(|| bytes.next_power_of_two())
 }

@@ -25,7 +25,9 @@ pub struct RuntimeOptions {
     pub interface: KernelIoInterfaceKind,
     /// Size of the ring's submission queue; a full queue is submitted early.
     pub entries: u32,
-    /// Limit for this thread's buffers: see [`buffer::pool`](crate::buffer::pool).
+    /// The threads with which this one shares the next two limits.
+    pub buffer_group: Option<crate::buffer::PoolGroup>,
+    /// Limit for the buffers in use: see [`buffer::pool`](crate::buffer::pool).
     pub buffer_bytes_max: usize,
     /// Unused buffer memory that is kept for reuse.
     pub buffer_bytes_cached_max: usize,
@@ -43,6 +45,7 @@ impl Default for RuntimeOptions {
         Self {
             interface: KernelIoInterfaceKind::default(),
             entries: 256,
+            buffer_group: None,
             buffer_bytes_max: 256 << 20,
             buffer_bytes_cached_max: 64 << 20,
             turn_time_max: Duration::from_millis(1),
@@ -70,6 +73,7 @@ pub(crate) struct RuntimeState {
     ready: RefCell<VecDeque<u32>>,
     main_ready: Cell<bool>,
     end_of_turn: RefCell<Vec<Waker>>,
+    next_turn: RefCell<Vec<Waker>>,
 }
 
 thread_local! {
@@ -111,6 +115,9 @@ impl Runtime {
                 return Err(error);
             }
         };
+        if let Some(group) = options.buffer_group {
+            crate::buffer::join(group);
+        }
         crate::buffer::pool().limit_to(options.buffer_bytes_max, options.buffer_bytes_cached_max);
         allocator::start_caching();
         Ok(Self {
@@ -126,6 +133,7 @@ impl Runtime {
                 ready: RefCell::default(),
                 main_ready: Cell::new(false),
                 end_of_turn: RefCell::default(),
+                next_turn: RefCell::default(),
             }),
             turn_time_max: options.turn_time_max,
         })
@@ -241,6 +249,19 @@ pub async fn yield_to_end_of_turn() {
     .await
 }
 
+/// Continues in the next turn, and does not cause one: the thread sleeps until something else has work for it.
+pub async fn until_next_turn() {
+    let mut waited = false;
+    poll_fn(|cx| {
+        if std::mem::replace(&mut waited, true) {
+            return Poll::Ready(());
+        }
+        with_core(|core| core.next_turn.borrow_mut().push(cx.waker().clone()));
+        Poll::Pending
+    })
+    .await
+}
+
 impl RuntimeState {
     pub(crate) fn read_clock(&self) -> Instant {
         self.latest.set(Instant::now());
@@ -305,11 +326,15 @@ impl RuntimeState {
         };
         let began = self.now.get();
         let waits_from = (wait != IoDriverWaitTimeout::No).then(Instant::now);
+        if let IoDriverWaitTimeout::Until(deadline) = wait {
+            self.activity.sleep_until(deadline);
+        }
         driver::turn(&self.driver, wait);
         self.notifier.awake();
         self.begin_turn();
         let ended = waits_from.unwrap_or(self.now.get());
         self.activity.end_turn(ended - began);
+        self.next_turn.borrow_mut().drain(..).for_each(Waker::wake);
         self.fire_timers();
         self.wake_from_outside();
     }

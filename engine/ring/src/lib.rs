@@ -58,7 +58,7 @@ pub use activity::{RuntimeBusyTime, RuntimeHeartbeat, busy_time};
 pub use allocator::CachingAllocator;
 pub use disk::{DiskCallKind, MountedFileSystem, PendingWrite};
 pub use executor::{
-    Runtime, RuntimeOptions, spawn, tasks_spawned, yield_now, yield_to_end_of_turn,
+    Runtime, RuntimeOptions, spawn, tasks_spawned, until_next_turn, yield_now, yield_to_end_of_turn,
 };
 pub use file_map::MappedFile;
 pub use io_interface::KernelIoInterfaceKind;

@@ -4,7 +4,7 @@
 //! The copies that readers may want are kept for a while, and logs know them only by their numbers. So a quiet log holds
 //! no memory, and the limit does not depend on the number of logs.
 //!
-//! Invariant: a chunk counts as the thread's memory for requests until its last slice is dropped.
+//! Invariant: a chunk counts as memory for requests until its last slice is dropped.
 
 use bytes::{Bytes, BytesMut};
 use ring::buffer::{MemoryCharge, pool};
@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// No copy is larger.
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
-/// The limit of the chunks with kept copies, unless that is more than a sixteenth of the memory for requests.
+/// The limit of the chunks with kept copies, unless that is more than a sixteenth of the thread's share of the memory for requests.
 const KEPT_BYTES_MAX: usize = 8 << 20;
 /// The number of unused chunks that are not freed at once.
 const SPARE_CHUNKS: usize = 4;
@@ -160,8 +160,8 @@ pub fn free_written_copies() {
 }
 
 /// Drops the copies that the calling thread had kept before the last call, and frees all unused memory but a chunk for
-/// each journal. To be called periodically.
-pub fn expire_copies() {
+/// each journal. To be called periodically. Returns whether something is left for a later call.
+pub fn expire_copies() -> bool {
     let is_unused = COPIES.with_borrow_mut(|copies| {
         let end = copies.end();
         let expired = std::mem::replace(&mut copies.end_at_expiry, end);
@@ -171,7 +171,10 @@ pub fn expire_copies() {
     if is_unused {
         FOR_SEGMENTS.take();
     }
-    COPIES.with_borrow_mut(|copies| copies.released.retain_mut(|it| !it.reclaim()));
+    COPIES.with_borrow_mut(|copies| {
+        copies.released.retain_mut(|it| !it.reclaim());
+        !is_unused || !copies.released.is_empty()
+    })
 }
 
 impl Copies {
@@ -204,7 +207,7 @@ impl Copies {
     }
 
     fn apply_limit(&mut self) {
-        let chunks_max = KEPT_BYTES_MAX.min(pool().limit_bytes() / 16) / CHUNK_BYTES;
+        let chunks_max = KEPT_BYTES_MAX.min(pool().share_bytes() / 16) / CHUNK_BYTES;
         while self.full.len() > chunks_max {
             self.drop_before(self.full[0].kept_end);
         }

@@ -9,6 +9,7 @@ use crate::read::LogReadRange;
 use crate::read::slice_batches::SliceBatch;
 use bytes::Bytes;
 use protocol::ids::Offset;
+use ring::buffer::pool;
 use smallvec::SmallVec;
 use std::cell::Cell;
 use std::ops::Range;
@@ -52,7 +53,8 @@ impl Log {
 
     fn read_kept(&self, from: &LogReadRange) -> Option<TailSlice> {
         let (active, found) = (&self.segments.active, self.find_recent(from)?);
-        if active.file.end() - found.bytes.start > TAIL_BYTES_MAX {
+        // A response keeps the chunks of its slices for as long as its client does not read.
+        if active.file.end() - found.bytes.start > TAIL_BYTES_MAX || pool().is_scarce() {
             return None;
         }
         active.tail.on_read();

@@ -1,6 +1,6 @@
 //! A client's connection: receives requests and sends the responses in the same order.
 //!
-//! Reading pauses while too many requests are in flight, while the shard's buffers exceed their memory limit,
+//! Reading pauses while too many requests are in flight, while the node lacks `memory`,
 //! while a large request waits or is served, while another shard's mailbox is full, or while the client has
 //! exceeded a quota.
 //!
@@ -15,6 +15,7 @@ pub mod client_software;
 mod console_address;
 pub(crate) mod dispatch;
 mod drain;
+mod memory;
 mod pending_logins;
 pub mod registry;
 mod secure;
@@ -42,6 +43,7 @@ use security::principal::KafkaPrincipal;
 
 use crate::connection::authentication::{SaslAuthenticator, Verdict};
 use crate::connection::dispatch::{Admission, Dispatcher};
+use crate::connection::memory::Grant;
 use crate::connection::secure::SaslState;
 use crate::connection::shard_affinity::ShardAffinity;
 use crate::handlers::{self, Pass, RequestOrdering};
@@ -248,7 +250,7 @@ impl ClientConnection {
         dispatcher: &Dispatcher,
     ) -> Option<(ShardId, ReaderState)> {
         let mut frames = Vec::new();
-        let mut priority = None;
+        let mut grant = Grant::default();
         let mut affinity = ShardAffinity::default();
         let mut reader = FrameReader::new(shard.config.socket_request_max_bytes);
         let mut sasl = match self.reader_state.take() {
@@ -284,19 +286,18 @@ impl ClientConnection {
                 self.note_client_software(&frame);
                 affinity.on_request(&frame);
                 self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
-                self.wait_for_quotas(shard, &mut priority).await;
+                self.wait_for_quotas(shard, &mut grant.exceeding).await;
+                let frame = grant.end(frame);
                 let is_ending = shard.is_stopping() || self.responses.is_closing();
                 if !is_ending && self.authenticate(shard, &mut sasl, &frame).await {
                     self.begin(shard, dispatcher, &frame, times).await;
                 }
             }
             self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
-            self.wait_while_held(shard, &mut priority).await;
+            self.wait_while_held(shard, &mut grant.exceeding).await;
             // A login has its own limit on memory, and must not take the permit that others wait for.
             if sasl.pending.is_none() {
-                let partial = self.transport.has_partial_frame(&reader);
-                let holds = || partial || !self.responses.is_empty();
-                shard.wait_for_room(partial, holds, &mut priority).await;
+                self.wait_for_room(shard, &mut reader, &mut grant).await;
             }
             self.receive(&mut reader, &mut frames, &sasl).await?;
         }
@@ -396,7 +397,7 @@ impl ClientConnection {
             return;
         }
         self.responses.wait_below(1).await;
-        let permit = shard.admission.admit(weight).await;
+        let permit = shard.admit(head.key, weight).await;
         // Estimating the size took one pass over the frame, and decoding takes another.
         ring::yield_now().await;
         let admitted = Admission {

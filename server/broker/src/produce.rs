@@ -122,7 +122,12 @@ impl Produces {
     }
 
     /// Starts a request that is not large and has no transactional id. Its arrays are decoded at once.
-    pub fn begin(self: &Rc<Self>, shard: &Shard, request: ApiRequest, response: PendingResponse) {
+    pub fn begin(
+        self: &Rc<Self>,
+        shard: &Shard,
+        mut request: ApiRequest,
+        response: PendingResponse,
+    ) {
         let body = match request.body(ProduceRequest::decode) {
             Ok(body) => body,
             Err(reason) => return response.complete(Err(reason)),
@@ -155,6 +160,8 @@ impl Produces {
         }
         drop(checker);
         drop(body);
+        // The batches keep the frame until they are written, and the wait for the followers takes no memory.
+        request.release_body();
         self.waiting.borrow_mut()[key].request = Some((request, response));
         self.respond_if_complete(shard, key);
     }

@@ -1,24 +1,30 @@
-//! Replicates the logs of partitions that this shard follows. There is one fetcher, with one connection, for
-//! each leader.
+//! Replicates the logs of partitions that this node follows. It has a few fetchers for each leader, whatever the number of
+//! shards. A fetcher has one connection, runs on one shard, and serves a fixed part of the shards (`fetcher_shard`).
 //!
-//! The steps of a follower's fetch, in `fetch_loop`:
-//! 1. Follower: `fetch_request` names the partitions whose log end has changed.
+//! A fetcher (`fetch_loop`) knows only positions. The shard that owns a partition decides about its log (`replicas`), and
+//! `messages` has what they tell each other. The steps of a follower's fetch:
+//! 1. Fetcher: `fetch_request` names the partitions whose position has changed (`fetch_table`).
 //! 2. Leader: `fetch` finds the session, and reads its changed partitions as it does for a consumer.
 //! 3. Leader: `shard_requests/fetch_records` checks the epoch, compares the logs and finds the records.
 //!    Its step `commit_replicated` advances the high watermark to what the followers have.
-//! 4. Leader: without records the fetch waits until `partition/waiting_fetches` wakes it, and then reads again.
-//! 5. Follower: `fetch_response` gets the next step from `partition/follower_next_step`.
+//! 4. Leader: without records the fetch waits until the partitions have some, and then reads again.
+//! 5. Fetcher: each owner gets one message with the slices of the response for its partitions.
+//! 6. Owner: `fetch_response` gets the next step from `partition/follower_next_step`.
 //!    `partition/append_as_follower` appends the batches and takes the leader's high watermark, or
 //!    `partition/truncate_log` cuts a log that diverges. `skip_tiered` restarts one that ends below the leader's local start.
+//! 7. Owner: one message gives the fetcher the new positions of the logs that were written in this turn.
 //!
-//! Owned by one shard. Invariant: a partition is fetched from one leader at most.
+//! Invariant: a partition's owner takes the responses of one leader at most.
 
 mod fetch_loop;
 mod fetch_rate;
 mod fetch_request;
 mod fetch_response;
 mod fetch_state;
+mod fetch_table;
 mod leader_log_range;
+mod messages;
+mod replicas;
 mod skip_tiered;
 
 use std::cell::RefCell;
@@ -29,17 +35,24 @@ use node::TopicIdPartition;
 use node::state::integer_hash_map::TrustedKeyMap;
 use protocol::ids::BrokerId;
 
+use self::fetch_loop::ReplicaFetcher;
+use self::replicas::Replicas;
 use crate::partition::Partition;
-use crate::replica_fetcher::fetch_loop::ReplicaFetcher;
-use crate::shard::Shard;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::services::PerShardService;
+use crate::shard::{Shard, ShardId};
 
-/// The fetchers of a shard.
+/// The fetchers for each leader, unless `num.replica.fetchers` is higher. A fetcher receives with one core at each end,
+/// so Kafka's default of 1 would limit a large node.
+const FETCHERS_MIN: usize = 4;
+
+/// The fetchers that run on a shard, and the partitions that it follows.
 #[derive(Default)]
 pub struct ReplicaFetcherManager {
-    by_leader: RefCell<HashMap<BrokerId, Rc<ReplicaFetcher>>>,
-    by_partition: RefCell<TrustedKeyMap<TopicIdPartition, Rc<ReplicaFetcher>>>,
+    fetchers: RefCell<HashMap<BrokerId, Rc<ReplicaFetcher>>>,
+    /// By the leader and the shard of its fetcher.
+    by_fetcher: RefCell<HashMap<(BrokerId, ShardId), Rc<Replicas>>>,
+    by_partition: RefCell<TrustedKeyMap<TopicIdPartition, Rc<Replicas>>>,
 }
 
 impl PerShardService for ReplicaFetcherManager {}
@@ -70,34 +83,65 @@ impl ReplicaFetcherManager {
     /// The records by which a followed partition was behind its leader's high watermark after the last response.
     pub fn lag_of(&self, key: &TopicIdPartition) -> i64 {
         let by_partition = self.by_partition.borrow();
-        let lag = |it: &Rc<ReplicaFetcher>| Some(it.replicas.borrow().get(key)?.lag.get());
+        let lag = |it: &Rc<Replicas>| Some(it.find(key)?.lag.get());
         by_partition.get(key).and_then(lag).unwrap_or(0)
     }
 
     /// The fetches a second of the slowest fetcher that has partitions.
     pub fn fetch_rate_min(&self) -> Option<f64> {
-        let (by_leader, now) = (self.by_leader.borrow(), ring::timer::now());
-        let active = by_leader
-            .values()
-            .filter(|it| !it.replicas.borrow().is_empty());
+        let (fetchers, now) = (self.fetchers.borrow(), ring::timer::now());
+        let active = fetchers.values().filter(|it| !it.table.borrow().is_empty());
         active
             .map(|it| it.rate.borrow().per_second(now))
             .reduce(f64::min)
     }
 
     fn start(&self, shard: &Rc<Shard>, leader: BrokerId, partition: &Rc<Partition>) {
-        let mut by_leader = self.by_leader.borrow_mut();
-        let fetcher = by_leader.entry(leader).or_insert_with(|| {
-            let fetcher = ReplicaFetcher::new(leader, shard.config.replication.fetch_backoff);
-            ring::spawn(fetcher.clone().run(shard.clone()));
-            fetcher
-        });
-        (self.by_partition.borrow_mut()).insert(partition.key, fetcher.clone());
-        fetcher.add(partition.clone());
+        let fetchers = FETCHERS_MIN.max(shard.borrow_live().replication.fetchers);
+        let fetcher = fetcher_shard(shard.id, shard.count(), leader, fetchers);
+        let mut by_fetcher = self.by_fetcher.borrow_mut();
+        let replicas = (by_fetcher.entry((leader, fetcher)))
+            .or_insert_with(|| Replicas::start(shard, leader, fetcher));
+        (self.by_partition.borrow_mut()).insert(partition.key, replicas.clone());
+        replicas.add(partition.clone());
     }
 
     fn stop(&self, key: &TopicIdPartition) {
-        let fetcher = self.by_partition.borrow_mut().remove(key);
-        fetcher.inspect(|it| it.remove(key));
+        let replicas = self.by_partition.borrow_mut().remove(key);
+        replicas.inspect(|it| it.remove(key));
+    }
+
+    /// This shard's fetcher for a leader.
+    fn fetcher(shard: &Rc<Shard>, leader: BrokerId) -> Rc<ReplicaFetcher> {
+        let mut fetchers = shard.service::<Self>().fetchers.borrow_mut();
+        let start = || ReplicaFetcher::start(shard, leader);
+        fetchers.entry(leader).or_insert_with(start).clone()
+    }
+}
+
+/// The shard that fetches from `leader` for `owner`. Shards whose numbers differ by a multiple of `fetchers` share a
+/// fetcher, and those for different leaders run on different ones of them. With few shards each has its own.
+fn fetcher_shard(owner: ShardId, shards: usize, leader: BrokerId, fetchers: usize) -> ShardId {
+    let first = owner.0 % fetchers;
+    let sharing = (shards - first).div_ceil(fetchers);
+    ShardId(first + fetchers * (leader.0.unsigned_abs() as usize % sharing))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn a_leader_has_a_limited_number_of_fetchers_on_shards_of_its_own() {
+        let used = |shards, leader| {
+            let fetcher = |owner| fetcher_shard(ShardId(owner), shards, BrokerId(leader), 4).0;
+            Vec::from_iter(BTreeSet::from_iter((0..shards).map(fetcher)))
+        };
+        assert_eq!(used(2, 1), [0, 1]);
+        assert_eq!(used(6, 1), [2, 3, 4, 5]);
+        assert_eq!(used(64, 1), [4, 5, 6, 7]);
+        assert_eq!(used(64, 2), [8, 9, 10, 11]);
     }
 }

@@ -122,6 +122,13 @@ impl ApiRequest {
         drop(self.next.take());
     }
 
+    /// Frees the memory of a large frame, for a request that waits and needs only its header from now on.
+    pub fn release_body(&mut self) {
+        if self.frame.len() >= CHARGED_BYTES_MIN {
+            self.frame = Bytes::copy_from_slice(&self.frame[..self.body_at]);
+        }
+    }
+
     /// The `client.id` in the header.
     pub fn client_id(&self) -> String {
         let mut decoder = WireDecoder::new(&self.frame);
@@ -249,7 +256,7 @@ impl ApiRequest {
     pub async fn wait_for_room(&self, shard: &Shard, bytes: usize) {
         let mut permit = self.permit.take();
         if permit.is_none() && bytes >= LARGE_REQUEST_BYTES {
-            permit = Some(shard.admission.admit(bytes).await);
+            permit = Some(shard.admit(self.api, bytes).await);
         }
         self.permit.set(permit);
     }

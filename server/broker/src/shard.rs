@@ -25,7 +25,6 @@ use std::any::type_name;
 use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use config::{ReplicaFetcherRequestVersions, ServerConfig};
 use controller::MetadataImage;
@@ -45,7 +44,7 @@ use crate::partition::Partition;
 use crate::partition::log_writer::LogWriter;
 use crate::shard::acl_cache::AclCache;
 use crate::shard::isr_changes::ProposedIsrChanges;
-use crate::shard::memory_admission::{ExceedPermit, MemoryQueue};
+use crate::shard::memory_admission::MemoryQueues;
 use crate::shard::messaging::ShardOutbox;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::routes::Routes;
@@ -63,12 +62,6 @@ pub const METADATA_SHARD: ShardId = ShardId(0);
 /// shard.
 pub const STEPS_MAX: usize = 4096;
 
-/// How long a connection keeps its priority permit while its request is served, since the request may wait
-/// for another one that has to be received.
-const PRIORITY_PASS_MAX: Duration = Duration::from_secs(1);
-/// Connections are not read while this number of messages waits for a full mailbox.
-const MESSAGE_BACKLOG_MAX: usize = 256;
-
 pub struct Shard {
     pub id: ShardId,
     /// The state that all shards share.
@@ -76,8 +69,8 @@ pub struct Shard {
     /// The configuration at startup; [`Shard::live`] is the current one.
     pub config: Arc<ServerConfig>,
     pub outbox: Rc<ShardOutbox>,
-    /// Admits large requests.
-    pub admission: MemoryQueue,
+    /// The requests that wait for memory.
+    pub(crate) admission: MemoryQueues,
     pub quotas: Rc<ShardQuotas>,
     pub isr_changes: ProposedIsrChanges,
     pub(crate) acl_cache: AclCache,
@@ -89,6 +82,8 @@ pub struct Shard {
     pub is_image_pending: Cell<bool>,
     /// The offset of the image's last record, or of an earlier one. It never decreases.
     pub metadata_offset: Cell<Offset>,
+    /// Notified by the shard's periodic checks, which go on while the node has offline partitions.
+    pub checked: LocalNotify,
     /// Notified when the shard's thread may end.
     pub ended: LocalNotify,
     image: RefCell<Arc<MetadataImage>>,
@@ -126,10 +121,10 @@ impl Shard {
         Rc::new(Shard {
             id,
             owners: RefCell::new(node.partition_owners()),
+            admission: MemoryQueues::new(&node.memory_budget.exceeding),
             node,
             config: config.clone(),
             outbox,
-            admission: MemoryQueue::default(),
             quotas: Rc::new(quotas),
             isr_changes: ProposedIsrChanges::default(),
             acl_cache: AclCache::default(),
@@ -138,6 +133,7 @@ impl Shard {
             log_creation: TaskLock::default(),
             is_image_pending: Cell::new(false),
             metadata_offset: Cell::new(Offset(metadata_offset)),
+            checked: LocalNotify::new(),
             ended: LocalNotify::new(),
             live: RefCell::new(Arc::new(config.with_dynamic(&image))),
             live_brokers: RefCell::new(live_brokers(&image)),
@@ -216,6 +212,13 @@ impl Shard {
         }
     }
 
+    /// Waits until the node has an offline partition.
+    pub async fn until_any_is_offline(&self) {
+        while self.node.offline.is_empty() {
+            self.checked.wait().await;
+        }
+    }
+
     /// Runs `work` on shard `to`: at once if that is this shard, otherwise when its mailbox is
     /// read.
     pub fn post_to(self: &Rc<Self>, to: ShardId, work: impl FnOnce(&Rc<Shard>) + Send + 'static) {
@@ -224,52 +227,6 @@ impl Shard {
         } else {
             self.outbox.post(to, Box::new(work));
         }
-    }
-
-    /// Waits until a connection may receive bytes, while the memory limit is exceeded or messages wait for
-    /// other shards. A connection for which `holds` is false, with neither a partial request nor one in
-    /// flight, may always receive the first bytes of a request. Of the connections with a partial request one
-    /// at a time may receive the rest: it holds the priority permit until the response, since its request
-    /// takes memory until then.
-    pub async fn wait_for_room(
-        &self,
-        is_partial: bool,
-        holds: impl Fn() -> bool,
-        priority: &mut Option<ExceedPermit>,
-    ) {
-        let pool = ring::buffer::pool();
-        let begin = ring::timer::now();
-        let mut wait = memory_admission::MemoryWait::begin();
-        loop {
-            let messages = self.outbox.backlog() >= MESSAGE_BACKLOG_MAX;
-            if !messages && (!pool.is_over_limit() || !holds() || self.has_reserve()) {
-                *priority = None;
-                return;
-            }
-            let waited = ring::timer::now().saturating_duration_since(begin);
-            if !is_partial && waited > PRIORITY_PASS_MAX {
-                *priority = None;
-            }
-            if !messages && is_partial {
-                *priority = priority.take().or_else(|| self.admission.try_priority());
-                if priority.is_some() {
-                    return;
-                }
-            }
-            if !messages {
-                wait.log_if_long();
-            }
-            ring::timer::sleep(Duration::from_millis(1)).await;
-        }
-    }
-
-    /// Appends that wait for a stalled disk may hold all memory. Then the limit is doubled for other requests, and
-    /// that disk gets no more appends (`shard_requests/append_records`).
-    fn has_reserve(&self) -> bool {
-        let pool = ring::buffer::pool();
-        let directories = &self.node.directories;
-        pool.in_use_bytes() / 2 < pool.limit_bytes()
-            && directories.is_memory_held_by_a_stall(ring::timer::now())
     }
 
     /// Whether appends to a partition would take the memory that requests for other disks need.

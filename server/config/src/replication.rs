@@ -26,6 +26,8 @@ pub struct ReplicationSettings {
     pub request_versions: ReplicaFetcherRequestVersions,
     /// `replica.lag.time.max.ms`.
     pub lag_time_max: Duration,
+    /// `num.replica.fetchers`.
+    pub fetchers: usize,
     /// `replica.fetch.max.bytes`.
     pub fetch_bytes_max: i32,
     /// `replica.fetch.response.max.bytes`.
@@ -62,6 +64,7 @@ impl ReplicationSettings {
             // Older ones are rejected in ZooKeeper mode. Standalone nodes have no other brokers.
             request_versions: versions.unwrap_or(ReplicaFetcherRequestVersions::newest()),
             lag_time_max: values.millis("replica.lag.time.max.ms"),
+            fetchers: int("num.replica.fetchers").max(0) as usize,
             fetch_bytes_max: int("replica.fetch.max.bytes"),
             fetch_response_bytes_max: int("replica.fetch.response.max.bytes"),
             fetch_bytes_min: int("replica.fetch.min.bytes"),

@@ -418,10 +418,10 @@ shards::append_to! {
         "Logs that a starting node has not loaded yet.";
     RequestDuration = histogram("chiplog_request_duration_seconds"), [request],
         "Time from the complete request to the last byte of its response.";
-    RequestMemoryBytes = gauge("chiplog_request_memory_bytes"), [shard],
-        "Memory of the requests in progress.";
-    RequestMemoryLimitBytes = gauge("chiplog_request_memory_limit_bytes"), [shard],
-        "The memory of requests at which a shard stops reading new ones.";
+    RequestMemoryBytes = gauge("chiplog_request_memory_bytes"), [],
+        "Memory of the requests in progress and their unsent responses.";
+    RequestMemoryLimitBytes = gauge("chiplog_request_memory_limit_bytes"), [],
+        "The limit of that memory. Produce requests wait at three quarters of it.";
     Logins = counter("chiplog_logins_total"), [listener, result],
         "Logins that succeeded or failed.";
     Authorizations = counter("chiplog_authorizations_total"), [result],

@@ -20,7 +20,7 @@ mod traffic_totals;
 pub mod turn_budget;
 mod windows;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use metrics::DurationHistogram;
 use ring::RuntimeBusyTime;
@@ -34,8 +34,6 @@ use self::topics::ShardTopicCounters;
 pub use self::traffic_totals::traffic_totals;
 use self::windows::{SlidingMetricWindow, WindowedDurationHistogram};
 
-/// How often the windows are checked. Their steps are multiples of it.
-const WINDOW_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The idle share is that of the last 30 to 60 s, as in Kafka.
 const BUSY_WINDOW_STEP: Duration = Duration::from_secs(30);
 
@@ -79,16 +77,12 @@ pub fn record_flush(duration: Duration) {
 }
 
 /// Moves the windows of this shard's rates and quantiles. Without it they cover the time since the start.
-pub async fn advance_windows_forever() {
-    loop {
-        ring::timer::sleep(WINDOW_CHECK_INTERVAL).await;
-        let now = ring::timer::now();
-        with_counters(|counters| {
-            counters.requests.advance_windows(now);
-            counters.connections.advance_windows(now);
-            counters.quota_usage.advance_windows(now);
-            counters.flushes.advance(now);
-            counters.busy.advance(now, ring::busy_time);
-        });
-    }
+pub fn advance_windows(now: Instant) {
+    with_counters(|counters| {
+        counters.requests.advance_windows(now);
+        counters.connections.advance_windows(now);
+        counters.quota_usage.advance_windows(now);
+        counters.flushes.advance(now);
+        counters.busy.advance(now, ring::busy_time);
+    });
 }

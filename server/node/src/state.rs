@@ -4,6 +4,7 @@
 pub mod connection_limits;
 pub mod event_counters;
 pub mod fail_over;
+pub mod fetch_sessions;
 pub mod integer_hash_map;
 mod internal_topics;
 pub mod kept_retention;
@@ -96,6 +97,7 @@ pub struct SharedNodeState {
     pub connection_limits: Arc<ConnectionLimiter>,
     pub moved_producers: MovedProducerCountsByShard,
     pub console_tickets: status::console_tickets::ConsoleTickets,
+    pub fetch_sessions: fetch_sessions::FetchSessionCounts,
     pub share_sessions: share_sessions::ShareSessions,
     /// Set at the start of a broker with tiered storage.
     pub remote: Option<remote_logs::RemoteLogs>,
@@ -136,11 +138,7 @@ impl SharedNodeState {
             placement: Mutex::new(ShardPlacementPlanner::new(config.node_id, shards)),
             broker_id: config.node_id,
             metadata_mode,
-            memory_budget: NodeMemoryLimits::new(
-                config.queued_max_request_bytes,
-                shards,
-                Path::new("/"),
-            ),
+            memory_budget: NodeMemoryLimits::new(config.queued_max_request_bytes, Path::new("/")),
             directories: Arc::new(directories),
             offline: OfflinePartitions::default(),
             comparisons: ReplicaComparisons::default(),
@@ -157,6 +155,7 @@ impl SharedNodeState {
             address_rates: PerIpConnectionRateLimiter::new(config.quota_windows, image),
             moved_producers: MovedProducerCountsByShard::new(shards),
             quota_buckets: Arc::default(),
+            fetch_sessions: Default::default(),
             share_sessions: Default::default(),
             remote: None,
             retention: Default::default(),

@@ -4,7 +4,6 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Once;
-use std::time::Duration;
 
 use broker::partition::Partition;
 use broker::shard::Shard;
@@ -15,34 +14,37 @@ use ring::{DiskCallKind, MountedFileSystem};
 
 use super::retention::by_disk;
 
-const INTERVAL: Duration = Duration::from_secs(1);
+/// The disks whose logs are giving space back. Each has its own task, since it may stall.
+#[derive(Default)]
+pub struct BusyLogs(Rc<RefCell<Vec<MountedFileSystem>>>);
 
-/// Runs until the node stops. Each disk has its own task, since it may stall.
-pub async fn watch_forever(shard: Rc<Shard>) {
-    let checked: Rc<RefCell<Vec<MountedFileSystem>>> = Rc::default();
-    while !shard.is_stopping() {
-        let mut partitions = shard.partitions();
-        let now = clock::now_ms();
+impl BusyLogs {
+    /// To be called about once a second. Returns whether something is left for the next call.
+    pub fn check(&self, shard: &Shard) -> bool {
+        if shard.is_stopping() {
+            return false;
+        }
+        let (mut partitions, now) = (shard.partitions(), clock::now_ms());
         if partitions
             .iter()
             .any(|it| it.log().is_ok_and(|log| !log.is_quiet(now)))
         {
             lock_program();
         }
-        engine::expire_copies();
         partitions.retain(|it| it.log().is_ok_and(|log| log.has_reserved_space()));
+        let is_left = engine::expire_copies() || !partitions.is_empty();
         for (disk, partitions) in by_disk(partitions) {
-            if checked.borrow().contains(&disk) {
+            if self.0.borrow().contains(&disk) {
                 continue;
             }
-            checked.borrow_mut().push(disk);
-            let checked = checked.clone();
+            self.0.borrow_mut().push(disk);
+            let checked = self.0.clone();
             ring::spawn(async move {
                 release_space(disk, partitions).await;
                 checked.borrow_mut().retain(|other| *other != disk);
             });
         }
-        ring::timer::sleep(INTERVAL).await;
+        is_left
     }
 }
 

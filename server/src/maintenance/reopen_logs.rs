@@ -21,6 +21,7 @@ const FAILURES_MAX: usize = 16;
 pub async fn reopen_forever(shard: Rc<Shard>) {
     let mut begin = 0;
     loop {
+        shard.until_any_is_offline().await;
         ring::timer::sleep(INTERVAL).await;
         let mut keys = shard.node.offline.keys();
         keys.retain(|key| shard.owns(key) && shard.partition(key).is_none());

@@ -71,7 +71,6 @@ impl NodeHealthAndMetricsSource {
         if !self.has_metrics.load(Ordering::Relaxed) {
             return;
         }
-        ring::spawn(shard_counters::advance_windows_forever());
         if shard.id == METADATA_SHARD {
             disk_space::start(shard, self);
             if shard.node.metadata_mode.has_other_brokers() {

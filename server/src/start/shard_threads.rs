@@ -9,7 +9,6 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Instant;
 
-use broker::connection::registry;
 use broker::listeners::accept::BoundListener;
 use broker::partition::OpenPartitionArgs;
 use broker::replica_fetcher::FetcherHook;
@@ -22,6 +21,7 @@ use controller::image::MetadataImage;
 use node::SharedNodeState;
 use node::state::metadata_mode::unassigned_partition;
 use protocol::ids::Offset;
+use ring::buffer::PoolGroup;
 use ring::mailbox::MailboxReceiver;
 use zk_mode::control_requests::ControlRequestQueue;
 use zk_mode::join_cluster::OwnZkSessionAndRegistration;
@@ -36,9 +36,7 @@ use super::{
 };
 use crate::coordination::CoordinatorLeadershipListener;
 use crate::log_dir_moves::{self, LogDirMoveCanceller};
-use crate::maintenance::{
-    busy_logs, expire_delayed_operations, producer_expiry, reopen_logs, retention, token_expiry,
-};
+use crate::maintenance::{producer_expiry, reopen_logs, retention, shard_checks, token_expiry};
 use crate::monitor::NodeHealthAndMetricsSource;
 
 /// The parts of the server that follow changes to a shard's partitions.
@@ -119,13 +117,13 @@ pub(super) fn run_shards(
     monitor: &Arc<NodeHealthAndMetricsSource>,
 ) -> Result<(), BrokerStartOrRunError> {
     let (ended, ends) = mpsc::channel();
-    let mut threads = Vec::new();
+    let (mut threads, buffers) = (Vec::new(), PoolGroup::new(setups.len()));
     for setup in setups {
         let (ended, cpus, monitor) = (ended.clone(), cpus.clone(), monitor.clone());
         let thread = thread::Builder::new()
             .name(format!("shard-{}", setup.id.0))
             .spawn(move || {
-                let result = run_shard(setup, cpus, interface, began, monitor);
+                let result = run_shard(setup, cpus, interface, buffers, began, monitor);
                 let _ = ended.send(result); // The main thread may have returned with an error.
             })
             .map_err(|source| BrokerStartOrRunError::System {
@@ -147,6 +145,7 @@ fn run_shard(
     mut setup: ShardThreadStartArgs,
     cpus: Option<ShardCpuAssignment>,
     interface: ring::KernelIoInterfaceKind,
+    buffers: PoolGroup,
     began: Instant,
     monitor: Arc<NodeHealthAndMetricsSource>,
 ) -> Result<(), BrokerStartOrRunError> {
@@ -154,11 +153,12 @@ fn run_shard(
     if let Some(cpus) = &cpus {
         pin_shards::pin(cpus, setup.id);
     }
-    let budget = setup.node.memory_budget;
+    let budget = &setup.node.memory_budget;
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions {
         interface,
-        buffer_bytes_max: budget.requests_bytes / setup.node.shards,
-        buffer_bytes_cached_max: budget.cached_bytes / setup.node.shards,
+        buffer_group: Some(buffers),
+        buffer_bytes_max: budget.requests_bytes,
+        buffer_bytes_cached_max: budget.cached_bytes,
         heartbeat: monitor.heartbeat_of(setup.id),
         on_turn: Some(node::metrics::record_turn),
         ..ring::RuntimeOptions::default()
@@ -168,11 +168,9 @@ fn run_shard(
         let (kraft, mut result) = (setup.kraft.take(), Ok(()));
         let (shard, mailbox) = build(setup, joined.as_ref());
         ring::spawn(drain(shard.clone(), mailbox));
-        ring::spawn(expire_delayed_operations::expire_forever(shard.clone()));
-        ring::spawn(registry::close_forever(shard.clone()));
+        ring::spawn(shard_checks::check_forever(shard.clone()));
         ring::spawn(producer_expiry::expire_producers_forever(shard.clone()));
         ring::spawn(retention::enforce_forever(shard.clone()));
-        ring::spawn(busy_logs::watch_forever(shard.clone()));
         ring::spawn(reopen_logs::reopen_forever(shard.clone()));
         inter_broker::start(&shard);
         crate::tiered::start(&shard);

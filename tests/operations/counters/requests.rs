@@ -226,12 +226,10 @@ fn each_shard_reports_its_time_and_memory() {
     let page = page_when(&node, "half a request takes memory", |page| {
         page.sum("chiplog_request_memory_bytes", &[]) >= f64::from(4 << 20)
     });
+    let limit = page.value("chiplog_request_memory_limit_bytes", &[]);
+    assert_eq!(limit, Some(f64::from(200 << 20)));
     for shard in ["0", "1"] {
         let value = |name| page.value(name, &[("shard", shard)]).unwrap();
-        assert_eq!(
-            value("chiplog_request_memory_limit_bytes"),
-            f64::from(100 << 20)
-        );
         assert_eq!(value("chiplog_shard_mailbox_full_total"), 0.0);
         assert!(value("chiplog_shard_turn_duration_seconds_count") > 0.0);
         assert!(value("chiplog_shard_busy_seconds_total") > 0.0);

@@ -1,20 +1,18 @@
-//! The unused memory of a thread, and the count of its memory in use.
+//! The unused memory of a thread, and its part in the count of its `group`'s memory in use.
 //!
 //! A block dropped on another thread returns to the pool of the thread that allocated it. Otherwise
 //! memory would accumulate in writing threads, while receiving threads allocate new memory.
 
-use super::CLASS_BYTES;
+use super::free_blocks::{Block, FreeBlocks, class_index};
+use super::group::{Group, PoolGroup};
 use super::memory::RawBufferAllocation;
 use std::cell::{Cell, RefCell};
 use std::ptr;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicIsize, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard};
 
 /// What released memory is filled with in debug builds.
 pub const POISON: u8 = 0xDD;
-
-const DEFAULT_LIMIT_BYTES: usize = 256 << 20;
-const DEFAULT_CACHED_BYTES_MAX: usize = 64 << 20;
 
 /// The memory and state of a buffer. Boxed once and reused as a whole.
 pub(super) struct PooledBufferBlock {
@@ -26,28 +24,21 @@ pub(super) struct PooledBufferBlock {
     home: &'static BufferPoolState,
 }
 
-/// The counters of a pool, and the list of blocks returned by other threads. One is leaked for each
+/// The counter of a pool, and the list of blocks returned by other threads. One is leaked for each
 /// thread that ever used a buffer, since buffers may outlive threads. Aligned to two cache lines, since
 /// its thread writes it for every buffer.
 #[repr(align(128))]
 struct BufferPoolState {
-    /// Changed only by the owning thread, so without atomic read-modify-write instructions.
-    in_use_here_bytes: AtomicUsize,
-    /// The bytes that other threads have returned, modulo 2^64. The sum of both counters is the
-    /// number of bytes in use.
-    in_use_elsewhere_bytes: AtomicUsize,
-    limit_bytes: AtomicUsize,
-    cached_bytes_max: AtomicUsize,
+    group: &'static Group,
+    /// What the thread has taken less what it has freed, since it last added to the group's count. Changed
+    /// only by that thread, so without atomic read-modify-write instructions.
+    unreported_bytes: AtomicIsize,
     returned: Mutex<BuffersReturnedByOtherThreads>,
 }
 
 #[derive(Default)]
 struct BuffersReturnedByOtherThreads {
-    #[allow(
-        clippy::vec_box,
-        reason = "blocks move between lists, buffers and operations"
-    )]
-    blocks: Vec<Box<PooledBufferBlock>>,
+    blocks: Vec<Block>,
     bytes: usize,
     closed: bool,
 }
@@ -55,21 +46,17 @@ struct BuffersReturnedByOtherThreads {
 /// The unused memory of this thread.
 struct ThreadLocalFreeBufferCache {
     home: &'static BufferPoolState,
-    #[allow(
-        clippy::vec_box,
-        reason = "blocks move between lists, buffers and operations"
-    )]
-    classes: [Vec<Box<PooledBufferBlock>>; CLASS_BYTES.len()],
-    cached_bytes: usize,
+    unused: FreeBlocks,
 }
 
 thread_local! {
-    /// The calling thread's account, once it exists.
-    static HOME: Cell<*const BufferPoolState> = const { Cell::new(ptr::null()) };
-    static LOCAL: RefCell<ThreadLocalFreeBufferCache> = RefCell::new(ThreadLocalFreeBufferCache::new());
+    /// The calling thread's account, while it exists.
+    static HOME: Cell<Option<&'static BufferPoolState>> = const { Cell::new(None) };
+    static LOCAL: RefCell<ThreadLocalFreeBufferCache> =
+        RefCell::new(ThreadLocalFreeBufferCache::new(PoolGroup::new(1)));
 }
 
-/// The counters of the calling thread's pool.
+/// The memory of a thread's [`PoolGroup`], as that thread sees it.
 #[derive(Clone, Copy)]
 pub struct BufferPoolCounters(&'static BufferPoolState);
 
@@ -79,18 +66,39 @@ pub fn pool() -> BufferPoolCounters {
     BufferPoolCounters(LOCAL.with_borrow(|local| local.home))
 }
 
+/// The buffers that the calling thread takes from now on count for `group`.
+pub(crate) fn join(group: PoolGroup) {
+    LOCAL.with_borrow_mut(|local| *local = ThreadLocalFreeBufferCache::new(group));
+}
+
+/// Adds the calling thread's latest changes to the count that the other threads of its group see.
+pub fn report_use() {
+    pool().0.report();
+}
+
 impl BufferPoolCounters {
-    /// Bytes of buffers taken on this thread and not returned, frozen ones included.
+    /// Bytes of buffers that the group's threads have taken and not returned, frozen ones included.
     #[inline]
     pub fn in_use_bytes(&self) -> usize {
-        let here = self.0.in_use_here_bytes.load(Ordering::Relaxed);
-        here.wrapping_add(self.0.in_use_elsewhere_bytes.load(Ordering::Relaxed))
+        let bytes = self.0.group.reported_bytes() + self.0.unreported_bytes.load(Relaxed);
+        bytes.max(0) as usize
     }
 
     /// The limit for bytes in use: at or above it, the caller should stop accepting work.
     #[inline]
     pub fn limit_bytes(&self) -> usize {
-        self.0.limit_bytes.load(Ordering::Relaxed)
+        self.0.group.limit_bytes.load(Relaxed)
+    }
+
+    /// The limit divided by the group's threads, to size what each of them keeps for itself.
+    pub fn share_bytes(&self) -> usize {
+        self.limit_bytes() / self.0.group.threads
+    }
+
+    /// Whether half of the limit is in use. Whatever takes memory only to be faster must then do without.
+    #[inline]
+    pub fn is_scarce(&self) -> bool {
+        self.in_use_bytes() >= self.limit_bytes() / 2
     }
 
     /// Whether the limit is reached.
@@ -100,19 +108,23 @@ impl BufferPoolCounters {
     }
 
     pub(crate) fn limit_to(&self, limit_bytes: usize, cached_bytes_max: usize) {
-        self.0.limit_bytes.store(limit_bytes, Ordering::Relaxed);
-        self.0
-            .cached_bytes_max
-            .store(cached_bytes_max, Ordering::Relaxed);
+        self.0.group.limit_to(limit_bytes, cached_bytes_max);
     }
 
     #[cfg(test)]
     pub(super) fn cached_bytes(&self) -> usize {
-        LOCAL.with_borrow(|local| local.cached_bytes)
+        LOCAL.with_borrow(|local| local.unused.bytes)
     }
 }
 
-/// Counts other memory, such as a response in a `Vec`, as in use by the pool of the thread that
+impl std::fmt::Debug for BufferPoolCounters {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (in_use, limit) = (self.in_use_bytes(), self.limit_bytes());
+        write!(f, "Pool({in_use} of {limit} bytes)")
+    }
+}
+
+/// Counts other memory, such as a response in a `Vec`, as in use by the group of the thread that
 /// created this, until it is dropped on any thread.
 pub struct MemoryCharge {
     home: &'static BufferPoolState,
@@ -123,13 +135,13 @@ impl MemoryCharge {
     /// Counts `bytes` as in use.
     pub fn new(bytes: usize) -> Self {
         let BufferPoolCounters(home) = pool();
-        home.account(bytes);
+        home.account(bytes as isize);
         Self { home, bytes }
     }
 
     /// Changes the number of counted bytes.
     pub fn resize(&mut self, bytes: usize) {
-        self.home.account(bytes.wrapping_sub(self.bytes));
+        self.home.account(bytes as isize - self.bytes as isize);
         self.bytes = bytes;
     }
 
@@ -145,18 +157,24 @@ impl Drop for MemoryCharge {
     }
 }
 
-/// An empty block of `capacity` bytes: an unused one of this thread, or a new one.
-pub(super) fn take(capacity: usize) -> Box<PooledBufferBlock> {
+/// An empty block of `capacity` bytes: an unused one of this thread or of its group, or a new one.
+pub(super) fn take(capacity: usize) -> Block {
     LOCAL.with_borrow_mut(|local| {
-        local.home.account(capacity);
         let home = local.home;
-        local.take(capacity).unwrap_or_else(|| {
-            Box::new(PooledBufferBlock {
-                memory: RawBufferAllocation::new(capacity),
-                start: 0,
-                filled: 0,
-                home,
-            })
+        home.account(capacity as isize);
+        if !local.unused.has(capacity) {
+            local.collect_returned();
+        }
+        if let Some(mut block) = (local.unused.take(capacity)).or_else(|| home.group.take(capacity))
+        {
+            block.home = home;
+            return block;
+        }
+        Box::new(PooledBufferBlock {
+            memory: RawBufferAllocation::new(capacity),
+            start: 0,
+            filled: 0,
+            home,
         })
     })
 }
@@ -165,19 +183,19 @@ pub(super) fn take(capacity: usize) -> Box<PooledBufferBlock> {
 pub(super) fn has(capacity: usize) -> bool {
     LOCAL.with_borrow_mut(|local| {
         local.collect_returned();
-        class_index(capacity).is_some_and(|class| !local.classes[class].is_empty())
+        local.unused.has(capacity)
     })
 }
 
-/// Returns memory to its pool, or frees it if the pool is full or its thread has ended.
-pub(super) fn give_back(mut block: Box<PooledBufferBlock>) {
+/// Returns memory to its pool, or to its group if the pool is full or its thread has ended.
+pub(super) fn give_back(mut block: Block) {
     let home = block.home;
-    home.account(block.memory.len().wrapping_neg());
+    home.account(-(block.memory.len() as isize));
     (block.start, block.filled) = (0, 0);
     if cfg!(debug_assertions) {
         block.memory.bytes_mut().fill(POISON);
     }
-    if !ptr::eq(HOME.get(), home) {
+    if !home.is_own() {
         return home.accept(block);
     }
     // If this thread is ending, its pool is already dropped, and the memory is freed with the
@@ -188,36 +206,44 @@ pub(super) fn give_back(mut block: Box<PooledBufferBlock>) {
 impl PooledBufferBlock {
     /// Grows mapped memory in place.
     pub(super) fn grow(&mut self, capacity: usize) {
-        self.home.account(capacity - self.memory.len());
+        self.home.account((capacity - self.memory.len()) as isize);
         self.memory.grow(capacity);
     }
 }
 
-fn class_index(capacity: usize) -> Option<usize> {
-    CLASS_BYTES.iter().position(|&class| class == capacity)
-}
-
 impl BufferPoolState {
-    /// Adds `bytes`, modulo 2^64, to the bytes in use.
-    fn account(&self, bytes: usize) {
-        if ptr::eq(HOME.get(), self) {
-            let here = self.in_use_here_bytes.load(Ordering::Relaxed);
-            self.in_use_here_bytes
-                .store(here.wrapping_add(bytes), Ordering::Relaxed);
-        } else {
-            self.in_use_elsewhere_bytes
-                .fetch_add(bytes, Ordering::Relaxed);
+    /// Adds to the bytes in use of this pool's group: through the calling thread's counter, if it is a member.
+    fn account(&self, bytes: isize) {
+        let Some(own) = HOME.get().filter(|own| ptr::eq(own.group, self.group)) else {
+            return self.group.add(bytes);
+        };
+        let unreported = own.unreported_bytes.load(Relaxed) + bytes;
+        own.unreported_bytes.store(unreported, Relaxed);
+        if unreported.unsigned_abs() >= self.group.step_bytes.load(Relaxed) {
+            own.report();
         }
     }
 
-    fn accept(&self, block: Box<PooledBufferBlock>) {
+    /// On the pool's own thread.
+    fn report(&self) {
+        self.group.add(self.unreported_bytes.load(Relaxed));
+        self.unreported_bytes.store(0, Relaxed);
+    }
+
+    fn accept(&self, block: Block) {
         let mut returned = self.returned();
         let bytes = returned.bytes + block.memory.len();
-        let fits = bytes <= self.cached_bytes_max.load(Ordering::Relaxed);
-        if !returned.closed && fits && class_index(block.memory.len()).is_some() {
-            returned.bytes = bytes;
-            returned.blocks.push(block);
+        let fits = bytes <= self.group.own_cached_bytes_max.load(Relaxed);
+        if returned.closed || !fits || class_index(block.memory.len()).is_none() {
+            drop(returned);
+            return self.group.keep(block);
         }
+        returned.bytes = bytes;
+        returned.blocks.push(block);
+    }
+
+    fn is_own(&self) -> bool {
+        HOME.get().is_some_and(|own| ptr::eq(own, self))
     }
 
     fn returned(&self) -> MutexGuard<'_, BuffersReturnedByOtherThreads> {
@@ -226,47 +252,21 @@ impl BufferPoolState {
 }
 
 impl ThreadLocalFreeBufferCache {
-    fn new() -> Self {
-        let home = Box::leak(Box::new(BufferPoolState {
-            in_use_here_bytes: AtomicUsize::new(0),
-            in_use_elsewhere_bytes: AtomicUsize::new(0),
-            limit_bytes: AtomicUsize::new(DEFAULT_LIMIT_BYTES),
-            cached_bytes_max: AtomicUsize::new(DEFAULT_CACHED_BYTES_MAX),
+    fn new(PoolGroup(group): PoolGroup) -> Self {
+        let home: &BufferPoolState = Box::leak(Box::new(BufferPoolState {
+            group,
+            unreported_bytes: AtomicIsize::new(0),
             returned: Mutex::default(),
         }));
-        HOME.set(home);
-        Self {
-            home,
-            classes: Default::default(),
-            cached_bytes: 0,
-        }
+        HOME.set(Some(home));
+        let unused = FreeBlocks::default();
+        Self { home, unused }
     }
 
-    fn take(&mut self, capacity: usize) -> Option<Box<PooledBufferBlock>> {
-        let class = class_index(capacity)?;
-        if self.classes[class].is_empty() {
-            self.collect_returned();
-        }
-        let block = self.classes[class].pop()?;
-        self.cached_bytes -= capacity;
-        Some(block)
-    }
-
-    /// A full pool frees blocks of the class that has most bytes. Otherwise those of a burst of large frames would
-    /// stay forever, and every later buffer would be new.
-    fn keep(&mut self, block: Box<PooledBufferBlock>) {
-        let Some(class) = class_index(block.memory.len()) else {
-            return;
-        };
-        self.cached_bytes += block.memory.len();
-        self.classes[class].push(block);
-        while self.cached_bytes > self.home.cached_bytes_max.load(Ordering::Relaxed) {
-            let classes = self.classes.iter_mut().zip(CLASS_BYTES);
-            let fullest = classes.max_by_key(|(blocks, bytes)| blocks.len() * bytes);
-            let (blocks, bytes) = fullest.expect("there are classes");
-            blocks.pop();
-            self.cached_bytes -= bytes;
-        }
+    fn keep(&mut self, block: Block) {
+        let group = self.home.group;
+        let bytes_max = group.own_cached_bytes_max.load(Relaxed);
+        self.unused.keep(block, bytes_max, |it| group.keep(it));
     }
 
     fn collect_returned(&mut self) {
@@ -281,6 +281,10 @@ impl ThreadLocalFreeBufferCache {
 
 impl Drop for ThreadLocalFreeBufferCache {
     fn drop(&mut self) {
+        self.home.report();
+        if self.home.is_own() {
+            HOME.set(None);
+        }
         let mut returned = self.home.returned();
         returned.closed = true;
         returned.blocks.clear();

@@ -173,3 +173,29 @@ fn a_grown_block_is_reused_and_yields_to_smaller_ones() {
     drop(PooledBuffer::with_capacity(4096));
     assert!(pool::has(4096) && pool().cached_bytes() <= 8 << 20);
 }
+
+#[test]
+fn threads_of_a_group_share_their_count_and_their_large_blocks() {
+    let group = PoolGroup::new(64);
+    let as_member = |test: Box<dyn FnOnce() -> PooledBuffer + Send>| {
+        let member = thread::spawn(move || {
+            join(group);
+            pool().limit_to(1 << 30, 16 << 20);
+            test()
+        });
+        member.join().unwrap()
+    };
+    let large = as_member(Box::new(|| PooledBuffer::with_capacity(2 << 20)));
+    let address = large.as_ptr() as usize;
+    as_member(Box::new(move || {
+        let small = PooledBuffer::with_capacity(1);
+        assert_eq!(pool().in_use_bytes(), (2 << 20) + 4096);
+        assert_eq!(group.0.reported_bytes(), 2 << 20, "less than a step");
+        drop(large);
+        assert_eq!(pool().in_use_bytes(), 4096);
+        let again = PooledBuffer::with_capacity(2 << 20);
+        assert_eq!(again.as_ptr() as usize, address);
+        small
+    }));
+    assert_eq!(group.0.reported_bytes(), 0);
+}

@@ -50,7 +50,7 @@ pub struct Head<'a> {
     frame: &'a Bytes,
     header: RequestHeader<'a>,
     body_at: usize,
-    key: ApiKey,
+    pub key: ApiKey,
     pub api: ApiRow,
 }
 

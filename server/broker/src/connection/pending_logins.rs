@@ -16,11 +16,12 @@ use crate::transport::handshake_queue::HandshakeQueue;
 /// The time for handshake and login together, unless `connections.max.idle.ms` is less. Clients time out
 /// after at most this time themselves.
 const LOGIN_WITHIN: Duration = Duration::from_secs(30);
-/// The number of connections.
+/// The number of connections of a shard, and of the node. New connections go to the shards in turn.
 const PENDING_MAX: usize = 2048;
+const NODE_PENDING_MAX: usize = 16 * 1024;
 /// What a connection may send without counting: the usual handshake and login.
 const UNCOUNTED_BYTES: usize = 8 * 1024;
-/// The connections together may send this part of the shard's memory for requests, besides the one that has
+/// The connections together may send this part of the shard's share of the memory for requests, besides the one that has
 /// sent most. Their buffers are up to four times as large.
 const MEMORY_SHARE: usize = 16;
 /// A connection that has sent nothing for this time is closed before newer ones.
@@ -57,8 +58,8 @@ pub struct PendingLoginGuard<'a> {
 }
 
 impl PendingLogins {
-    /// Adds a new connection, which may close it or another one.
-    pub fn begin(&self, connection: &Rc<ClientConnection>) -> PendingLoginGuard<'_> {
+    /// Adds a new connection, which may close it or another one. The node has this number of `shards`.
+    pub fn begin(&self, connection: &Rc<ClientConnection>, shards: usize) -> PendingLoginGuard<'_> {
         let (number, now) = (self.next.replace(self.next.get() + 1), ring::timer::now());
         let login = PendingLogin {
             connection: connection.clone(),
@@ -66,7 +67,7 @@ impl PendingLogins {
             received_bytes: 0,
         };
         self.all.borrow_mut().insert(number, login);
-        if self.all.borrow().len() > PENDING_MAX {
+        if self.all.borrow().len() > PENDING_MAX.min(NODE_PENDING_MAX / shards) {
             let all = self.all.borrow();
             let peers = all.iter().map(|(number, it)| {
                 let idle = now.saturating_duration_since(it.connection.last_active());
@@ -80,6 +81,10 @@ impl PendingLogins {
             logins: self,
             number,
         }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.all.borrow().is_empty()
     }
 
     /// The queue of a listener's TLS handshakes.
@@ -104,7 +109,7 @@ impl PendingLogins {
     }
 
     fn close_largest_if_over_limit(&self) {
-        let bytes_max = ring::buffer::pool().limit_bytes() / MEMORY_SHARE;
+        let bytes_max = ring::buffer::pool().share_bytes() / MEMORY_SHARE;
         while self.counted_bytes.get() > bytes_max {
             let all = self.all.borrow();
             let sizes = all.iter().map(|(number, it)| (it.counted_bytes(), *number));
@@ -205,7 +210,7 @@ mod tests {
                 (0..=PENDING_MAX).filter(is_closed).collect::<Vec<_>>()
             };
             let logins = PendingLogins::default();
-            let mut guards: Vec<_> = connections.iter().map(|it| logins.begin(it)).collect();
+            let mut guards: Vec<_> = connections.iter().map(|it| logins.begin(it, 1)).collect();
             assert_eq!(closed(), [PENDING_MAX]);
             guards.iter().for_each(|it| it.on_received(UNCOUNTED_BYTES));
             guards[1].on_received(5 * BYTES_MAX);

@@ -49,6 +49,8 @@ pub struct ConnectionRegistry {
     /// The number of checks in a row that have found `max.connections` exceeded.
     surplus_checks: Cell<usize>,
     pub(super) logins: PendingLogins,
+    /// When a broker that is cut off has last closed all connections.
+    closed_all_at: Cell<Option<Instant>>,
 }
 
 impl PerShardService for ConnectionRegistry {}
@@ -149,27 +151,51 @@ impl ConnectionRegistry {
         }
     }
 
-    fn close_stalled(&self, shard: &Shard, now: Instant) {
+    /// Closes the connections that have to end now. Returns when one may be due next, unless the shard has other work
+    /// before, or [`must_close_some`] holds.
+    pub fn check(&self, shard: &Shard) -> Option<Instant> {
+        let now = ring::timer::now();
+        let due = self.close_stalled(shard, now);
+        self.close_surplus(shard, now);
+        let is_recent = |at| now < at + CUT_OFF_INTERVAL;
+        if is_cut_off_for_a_session(shard) && !self.closed_all_at.get().is_some_and(is_recent) {
+            self.closed_all_at.set(Some(now));
+            self.close_all("the broker is cut off from its cluster");
+        }
+        self.close_spare(shard, now);
+        due
+    }
+
+    fn close_stalled(&self, shard: &Shard, now: Instant) -> Option<Instant> {
         let idle_max = shard.config.connections_max_idle;
         self.logins.close_late(now, idle_max);
         // Unsent responses also hold buffers of the store.
         let store = shard.node.remote.as_ref().map(|it| it.store.statistics());
-        let is_memory_awaited =
-            shard.admission.has_waiting() || store.is_some_and(|it| it.is_memory_awaited);
+        let is_memory_short =
+            shard.admission.is_short() || store.is_some_and(|it| it.is_memory_awaited);
+        let mut due = (!self.logins.is_empty()).then_some(now);
         for RegisteredConnection { connection, .. } in self.all.borrow().values() {
-            let silent = now.saturating_duration_since(connection.silent_since());
-            if let Some(reason) = connection.stall(now, is_memory_awaited) {
+            let idle_end = (idle_max.filter(|_| connection.is_idle()))
+                .and_then(|max| connection.silent_since().checked_add(max));
+            if let Some(reason) = connection.stall(now, is_memory_short) {
                 connection.close(reason);
-            } else if idle_max.is_some_and(|max| silent > max) && connection.is_idle() {
+            } else if idle_end.is_some_and(|end| now > end) {
                 connection.close("idle for longer than connections.max.idle.ms");
             }
+            let may_stall = connection.partial.get() || connection.is_sending();
+            let own = may_stall.then_some(now).or(idle_end);
+            due = due.into_iter().chain(own).min();
         }
+        due
     }
 
     /// Idle connections must not lock out other brokers and operators, nor keep partitions offline.
     fn close_spare(&self, shard: &Shard, now: Instant) {
         let all = self.all.borrow();
-        if all.len() * shard.count() <= KEPT_CONNECTIONS || descriptors::allow(Use::IdleConnection)
+        let connections = || shard.node.connection_limits.connections();
+        if all.is_empty()
+            || connections() <= KEPT_CONNECTIONS
+            || descriptors::allow(Use::IdleConnection)
         {
             return;
         }
@@ -207,20 +233,20 @@ impl ConnectionRegistry {
     }
 }
 
-/// Closes stalled and surplus connections for as long as the shard runs.
+/// Checks the connections of a controller, whose only shard has no other periodic checks.
 pub async fn close_forever(shard: Rc<Shard>) {
-    let mut closes_all_from = ring::timer::now();
     loop {
         ring::timer::sleep(CHECK_INTERVAL).await;
-        let connections = ConnectionRegistry::of(&shard);
-        connections.close_stalled(&shard, ring::timer::now());
-        connections.close_surplus(&shard, ring::timer::now());
-        if is_cut_off_for_a_session(&shard) && ring::timer::now() >= closes_all_from {
-            closes_all_from = ring::timer::now() + CUT_OFF_INTERVAL;
-            connections.close_all("the broker is cut off from its cluster");
-        }
-        connections.close_spare(&shard, ring::timer::now());
+        ConnectionRegistry::of(&shard).check(&shard);
     }
+}
+
+/// Whether the state of the node makes shards close connections that have no deadline of their own.
+pub fn must_close_some(shard: &Shard) -> bool {
+    let limits = &shard.node.connection_limits;
+    limits.are_exceeded()
+        || is_cut_off_for_a_session(shard)
+        || limits.connections() > KEPT_CONNECTIONS && !descriptors::allow(Use::IdleConnection)
 }
 
 /// Producers repeat the requests of a closed connection, so those wait for a repair for as long as with Kafka's timers.

@@ -44,7 +44,7 @@ impl ClientConnection {
             return Some(SaslState::default());
         }
         let logins = &ConnectionRegistry::of(shard).logins;
-        let pending = logins.begin(self);
+        let pending = logins.begin(self, shard.count());
         if let Some(tls) = &security.tls {
             let has_sasl = security.sasl.is_some();
             // Boxed, so that the tasks of all connections stay small.

@@ -8,22 +8,21 @@ use super::ClientConnection;
 
 /// How long an incomplete request may pause.
 const PARTIAL_REQUEST_IDLE_MAX: Duration = Duration::from_secs(30);
-/// How long a client may take to receive its responses while other requests wait for memory.
+/// How long a client may take to receive its responses while memory is short.
 const RESPONSE_UNTAKEN_MAX: Duration = Duration::from_secs(30);
 
 impl ClientConnection {
     /// Why the connection is to be closed, if its client has stalled.
-    pub(super) fn stall(&self, now: Instant, is_memory_awaited: bool) -> Option<&'static str> {
+    pub(super) fn stall(&self, now: Instant, is_memory_short: bool) -> Option<&'static str> {
         if self.partial.get()
             && now > self.silent_since() + PARTIAL_REQUEST_IDLE_MAX
             && self.transport.is_drained()
         {
             return Some("the rest of a request did not arrive");
         }
-        let delays_others = is_memory_awaited && self.is_sending();
-        (delays_others && now > self.last_active() + RESPONSE_UNTAKEN_MAX).then_some(
-            "the client does not receive its replies, and other requests wait for memory",
-        )
+        let delays_others = is_memory_short && self.is_sending();
+        (delays_others && now > self.last_active() + RESPONSE_UNTAKEN_MAX)
+            .then_some("the client does not receive its replies, and memory is short")
     }
 }
 

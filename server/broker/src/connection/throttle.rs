@@ -19,21 +19,21 @@ impl ClientConnection {
     }
 
     /// Waits until the next request may begin.
-    pub(super) async fn wait_for_quotas(&self, shard: &Shard, priority: &mut Option<ExceedPermit>) {
+    pub(super) async fn wait_for_quotas(&self, shard: &Shard, permit: &mut Option<ExceedPermit>) {
         if self.throttle.is_serial() && !self.responses.is_empty() {
-            *priority = None;
+            *permit = None;
             self.responses.wait_below(1).await;
         }
-        self.wait_while_held(shard, priority).await
+        self.wait_while_held(shard, permit).await
     }
 
     /// Waits until the connection may receive.
-    pub(super) async fn wait_while_held(&self, shard: &Shard, priority: &mut Option<ExceedPermit>) {
+    pub(super) async fn wait_while_held(&self, shard: &Shard, permit: &mut Option<ExceedPermit>) {
         if self.throttle.planned_end().is_none() {
             return;
         }
-        // All other connections of the shard may be waiting for this permit.
-        *priority = None;
+        // All other connections of the node may be waiting for this permit.
+        *permit = None;
         while let Some(until) = self.throttle.held_until(&shard.quotas, ring::timer::now()) {
             ring::timer::sleep_until(until.min(ring::timer::now() + CHECK_INTERVAL)).await;
         }

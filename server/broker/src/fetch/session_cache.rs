@@ -9,10 +9,13 @@
 use std::collections::HashMap;
 use std::ops::{Deref, DerefMut, Range};
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use logging::rate_limit::LineLimit;
 use node::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
+use node::state::fetch_sessions::{FetchSessionCounts, SessionCount};
 use protocol::error::ErrorCode;
 use protocol::messages::fetch::in_frame::FetchRequest;
 use security::principal::KafkaPrincipal;
@@ -25,9 +28,11 @@ use crate::shard::Shard;
 
 /// A session that was used within this time is only evicted for a larger one.
 const EVICTION_AFTER: Duration = Duration::from_secs(120);
-/// The limit of partitions in all sessions of consumers, and in those of followers. Beyond it
+/// The limit of partitions in a shard's sessions of consumers, and in those of followers. Beyond it
 /// no sessions are created, and a session that grows is deleted, so that its client creates a new one.
 const PARTITIONS_MAX: usize = 256 * 1024;
+/// The same for the node.
+const NODE_PARTITIONS_MAX: usize = 8 * PARTITIONS_MAX;
 
 pub struct SessionCache {
     by_id: HashMap<i32, Cached>,
@@ -39,10 +44,11 @@ pub struct SessionCache {
     ids: (Range<i32>, i32),
 }
 
-#[derive(Default)]
 struct Room {
+    /// Shards that add a session at the same moment may each take the last slot.
     slots_max: usize,
-    sessions: usize,
+    of_node: Arc<SessionCount>,
+    /// Those of this shard.
     partitions: usize,
 }
 
@@ -164,16 +170,20 @@ impl SessionCache {
         let slots = shard.config.max_incremental_fetch_session_cache_slots;
         let count = i32::MAX / shard.count() as i32 - 1;
         let first = shard.id.0 as i32 * count + 1;
-        // Each shard of a follower has a session, so those on a shard do not get fewer with more shards.
-        SessionCache::new([slots.div_ceil(shard.count()), slots], first..first + count)
+        SessionCache::new(
+            slots,
+            shard.node.fetch_sessions.clone(),
+            first..first + count,
+        )
     }
 
-    fn new(slots_max: [usize; 2], ids: Range<i32>) -> SessionCache {
+    fn new(slots_max: usize, counts: FetchSessionCounts, ids: Range<i32>) -> SessionCache {
         SessionCache {
             by_id: HashMap::new(),
-            rooms: slots_max.map(|slots_max| Room {
+            rooms: counts.map(|of_node| Room {
                 slots_max,
-                ..Room::default()
+                of_node,
+                partitions: 0,
             }),
             count: 0,
             ids: (ids.clone(), ids.end - 1),
@@ -242,13 +252,14 @@ impl SessionCache {
             _counted: ShardGaugeGuard::new(ShardGaugeKind::FetchSessions),
         };
         let room = &mut self.rooms[usize::from(claim.is_follower)];
-        (room.sessions, room.partitions) = (room.sessions + 1, room.partitions + size);
+        room.of_node.sessions.fetch_add(1, Relaxed);
+        room.resize(0, size);
         self.by_id.insert(claim.id, cached);
         claim.id
     }
 
     /// Sessions whose clients are gone are removed, since each append marks them. If the room is still full, a
-    /// consumer's session evicts a smaller one.
+    /// consumer's session evicts a smaller one of this shard.
     fn make_room(&mut self, is_follower: bool, size: usize, now: Instant) -> bool {
         let is_gone = |it: &Cached| it.session.is_some() && now >= it.last_used + EVICTION_AFTER;
         let gone = self.by_id.iter().filter(|(_, it)| is_gone(it));
@@ -256,10 +267,10 @@ impl SessionCache {
             self.evict(id);
         }
         let room = &self.rooms[usize::from(is_follower)];
-        if room.partitions + size > PARTITIONS_MAX {
+        if !room.fits(size) {
             return false;
         }
-        if room.sessions < room.slots_max {
+        if room.of_node.sessions.load(Relaxed) < room.slots_max {
             return true;
         }
         let smaller = (self.by_id.iter())
@@ -275,8 +286,8 @@ impl SessionCache {
             return true;
         };
         let room = &mut self.rooms[usize::from(cached.claim.is_follower)];
-        room.partitions += size - std::mem::replace(&mut cached.size, size);
-        room.partitions <= PARTITIONS_MAX
+        room.resize(std::mem::replace(&mut cached.size, size), size);
+        room.fits(0)
     }
 
     fn evict(&mut self, id: i32) {
@@ -287,8 +298,23 @@ impl SessionCache {
     fn remove(&mut self, id: i32) {
         if let Some(cached) = self.by_id.remove(&id) {
             let room = &mut self.rooms[usize::from(cached.claim.is_follower)];
-            (room.sessions, room.partitions) = (room.sessions - 1, room.partitions - cached.size);
+            room.of_node.sessions.fetch_sub(1, Relaxed);
+            room.resize(cached.size, 0);
         }
+    }
+}
+
+impl Room {
+    fn resize(&mut self, from: usize, to: usize) {
+        self.partitions = self.partitions - from + to;
+        self.of_node
+            .partitions
+            .fetch_add(to.wrapping_sub(from), Relaxed);
+    }
+
+    fn fits(&self, more: usize) -> bool {
+        self.partitions + more <= PARTITIONS_MAX
+            && self.of_node.partitions.load(Relaxed) + more <= NODE_PARTITIONS_MAX
     }
 }
 
@@ -323,7 +349,10 @@ mod tests {
 
     #[test]
     fn invalid_sessions_are_refused() {
-        let (mut cache, now) = (SessionCache::new([10; 2], 1..100), Instant::now());
+        let (mut cache, now) = (
+            SessionCache::new(10, Default::default(), 1..100),
+            Instant::now(),
+        );
         let id = add(&mut cache, CONSUMER, 1, now);
         let next = SessionClaim {
             id,
@@ -374,8 +403,21 @@ mod tests {
     }
 
     #[test]
+    fn one_shard_may_have_all_slots_of_the_node() {
+        let (counts, now) = (FetchSessionCounts::default(), Instant::now());
+        let [mut one, mut two] = [1..9, 9..19].map(|ids| SessionCache::new(2, counts.clone(), ids));
+        assert_eq!([(); 2].map(|()| add(&mut one, CONSUMER, 1, now)), [1, 2]);
+        assert_eq!(add(&mut two, CONSUMER, 1, now), 0);
+        one.remove(1);
+        assert_eq!(add(&mut two, CONSUMER, 1, now), 9);
+    }
+
+    #[test]
     fn a_full_cache_evicts_smaller_or_old_sessions() {
-        let (mut cache, now) = (SessionCache::new([1; 2], 1..3), Instant::now());
+        let (mut cache, now) = (
+            SessionCache::new(1, Default::default(), 1..3),
+            Instant::now(),
+        );
         let mut open = |size, is_follower, now| {
             add(
                 &mut cache,

@@ -29,9 +29,11 @@ impl Partition {
 
     /// Includes the partition in the next check only if anything waits, or if its writes fail.
     pub fn watch_if_waiting(&self) {
+        let ever = ring::timer::now() + ring::timer::LONGEST;
+        let has_join = self.leader().is_ok_and(|it| it.has_overdue_join(ever));
         let state = self.state.borrow();
         let is_idle = state.appends.is_empty() && state.write_failures.is_none();
-        match is_idle && !self.waits_for_disk() {
+        match is_idle && !has_join && !self.waits_for_disk() {
             true => drop(self.watch.take()),
             false => self.watch_deadlines(),
         }

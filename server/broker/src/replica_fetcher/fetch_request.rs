@@ -1,21 +1,25 @@
-//! Builds and sends a follower's Fetch request for the partitions of its session.
+//! Sends a follower's Fetch request for the partitions of its session, and divides the response among their owners.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::rc::Rc;
-use std::time::Duration;
 
+use bytes::Bytes;
 use node::TopicIdPartition;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
-use protocol::ids::Uuid;
+use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 use protocol::messages::fetch::{
-    FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, ReplicaState,
+    FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
+    ReplicaState,
 };
-use replication::fetch_session::SessionFields;
+use protocol::wire::Records;
+use replication::{EpochEnd, FollowerFetchPosition, LeaderFetchResult};
 
 use super::fetch_loop::{FetchError, ReplicaFetcher};
-use super::fetch_state::Activity;
+use super::fetch_table::FetchTable;
+use super::messages::{Event, PartitionResponse};
 use crate::outbound::connection::{BrokerConnection, error_of};
+use crate::partition::append_as_follower::LeaderOffsets;
 use crate::shard::Shard;
 
 /// The first version with the ids of topics in place of their names.
@@ -23,13 +27,10 @@ const BY_ID_SINCE: i16 = 13;
 /// The first version with the epoch of the follower's registration.
 const REPLICA_STATE_SINCE: i16 = 15;
 
-/// A new high watermark does not end a fetch's wait, so a follower whose producers need it asks this often.
-const WAIT_WITH_PRODUCERS: Duration = Duration::from_millis(5);
-
 impl ReplicaFetcher {
     /// Fetches the partitions of the session once.
     pub(super) async fn fetch(
-        self: &Rc<Self>,
+        &self,
         shard: &Shard,
         connection: &BrokerConnection,
     ) -> Result<(), FetchError> {
@@ -42,13 +43,12 @@ impl ReplicaFetcher {
         let response = received.decode(FetchResponse::decode)?;
         match error_of(response.error_code) {
             ErrorCode::None => {
-                self.session.borrow_mut().on_response(response.session_id);
-                self.take(shard, &received, response);
+                self.divide(&received.frame, response);
             }
             error @ (ErrorCode::FetchSessionIdNotFound
             | ErrorCode::InvalidFetchSessionEpoch
             | ErrorCode::FetchSessionTopicIdError) => {
-                self.session.borrow_mut().on_failure(Some(error))
+                self.table.borrow_mut().session.on_failure(Some(error))
             }
             error => return Err(FetchError::Rejected(error)),
         }
@@ -58,49 +58,66 @@ impl ReplicaFetcher {
     /// Topics without ids can only be named.
     fn version(&self, shard: &Shard) -> i16 {
         let version = shard.request_versions().fetch;
-        match self.has_topics_without_id.get() {
+        match self.table.borrow().has_topics_without_id {
             true => version.min(BY_ID_SINCE - 1),
             false => version,
         }
     }
 
-    /// The next request of the session. One with names cannot continue one with ids, and cannot name a partition
-    /// that is no longer replicated: then a new session begins.
-    fn next_in_session(&self, version: i16) -> SessionFields<TopicIdPartition> {
+    fn divide(&self, frame: &Bytes, response: FetchResponse<'_>) {
+        let mut table = self.table.borrow_mut();
+        table.session.on_response(response.session_id);
+        for topic in response.responses {
+            let named = self.topic_ids.borrow().get(&*topic.topic).copied();
+            let topic_id = named.unwrap_or(topic.topic_id);
+            for data in topic.partitions {
+                let key = TopicIdPartition::new(topic_id, PartitionIndex(data.partition_index));
+                table.on_response(key, |requested| event_of(requested, frame, data));
+            }
+        }
+    }
+
+    /// A session with names cannot continue one with ids, and cannot name a partition that is no longer replicated.
+    fn end_unfit_session(&self, table: &mut FetchTable, version: i16) {
         let is_by_name = version < BY_ID_SINCE;
-        let has_removed = self.has_removed.take();
-        let mut session = self.session.borrow_mut();
+        let has_removed = std::mem::take(&mut table.has_removed);
         if self.is_session_by_name.replace(is_by_name) != is_by_name || is_by_name && has_removed {
-            session.on_failure(None);
+            table.session.on_failure(None);
             self.topic_ids.take();
         }
-        session.next_request()
     }
 
     fn request(&self, shard: &Shard, version: i16) -> FetchRequest<'static> {
-        let session = self.next_in_session(version);
         let settings = &shard.config.replication;
+        let wait = self.wait_max(settings.fetch_wait_max);
+        let mut table = self.table.borrow_mut();
+        self.end_unfit_session(&mut table, version);
+        let (session, positions) = table.next_request();
         let mut topics: BTreeMap<Uuid, Vec<FetchPartition>> = BTreeMap::new();
-        for key in &session.named {
-            let partition = self.position_of(key, settings.fetch_bytes_max);
-            topics.entry(key.topic_id).or_default().extend(partition);
+        for (key, position) in session.named.iter().zip(positions) {
+            topics
+                .entry(key.topic_id)
+                .or_default()
+                .push(FetchPartition {
+                    partition: key.partition.0,
+                    current_leader_epoch: position.leader_epoch.0,
+                    fetch_offset: position.start.0,
+                    last_fetched_epoch: position.last_epoch.0,
+                    log_start_offset: position.log_start.0,
+                    partition_max_bytes: settings.fetch_bytes_max,
+                    ..Default::default()
+                });
         }
         let mut forgotten: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
         for key in &session.forgotten {
             let partitions = forgotten.entry(key.topic_id).or_default();
             partitions.push(key.partition.0);
         }
-        let mut with_producers = self.with_producers.borrow_mut();
-        with_producers.retain(|it| it.is_waiting_for_new_leader());
-        let wait = match with_producers.is_empty() {
-            true => self.wait_max(settings.fetch_wait_max),
-            false => WAIT_WITH_PRODUCERS,
-        };
         let mut names = BTreeMap::new();
         if version < BY_ID_SINCE {
-            let (replicas, mut ids) = (self.replicas.borrow(), self.topic_ids.borrow_mut());
+            let mut ids = self.topic_ids.borrow_mut();
             let keys = session.named.iter().chain(&session.forgotten);
-            names.extend(keys.map(|key| (key.topic_id, replicas[key].partition.topic.clone())));
+            names.extend(keys.map(|key| (key.topic_id, table.topic_of(key))));
             ids.extend(names.iter().map(|(id, name)| (name.clone(), *id)));
         }
         let name_of = |id| names.get(&id).map_or("".into(), |it| it.to_string().into());
@@ -136,23 +153,31 @@ impl ReplicaFetcher {
         }
         request
     }
+}
 
-    /// Where the next fetch of a partition begins. `None` if its log cannot be used.
-    fn position_of(&self, key: &TopicIdPartition, bytes_max: i32) -> Option<FetchPartition> {
-        let replica = self.replicas.borrow().get(key).cloned()?;
-        let Ok(position) = replica.partition.fetch_position() else {
-            self.begin(&replica, Activity::Stopped);
-            return None;
-        };
-        replica.requested.set(Some(position));
-        Some(FetchPartition {
-            partition: key.partition.0,
-            current_leader_epoch: position.leader_epoch.0,
-            fetch_offset: position.start.0,
-            last_fetched_epoch: position.last_epoch.0,
-            log_start_offset: position.log_start.0,
-            partition_max_bytes: bytes_max,
-            ..Default::default()
-        })
-    }
+fn event_of(requested: FollowerFetchPosition, frame: &Bytes, data: PartitionData<'_>) -> Event {
+    let result = match error_of(data.error_code) {
+        ErrorCode::None if data.diverging_epoch.end_offset >= 0 => {
+            LeaderFetchResult::Diverging(EpochEnd {
+                epoch: LeaderEpoch(data.diverging_epoch.epoch),
+                end: Offset(data.diverging_epoch.end_offset),
+            })
+        }
+        ErrorCode::None => LeaderFetchResult::Records,
+        error => LeaderFetchResult::Rejected(error),
+    };
+    let records = match data.records {
+        Some(Records::Bytes(Cow::Borrowed(records))) => frame.slice_ref(records),
+        _ => Bytes::new(),
+    };
+    let offsets = LeaderOffsets {
+        high_watermark: Offset(data.high_watermark),
+        log_start: Offset(data.log_start_offset),
+    };
+    Event::Response(PartitionResponse {
+        requested,
+        result,
+        records,
+        offsets,
+    })
 }

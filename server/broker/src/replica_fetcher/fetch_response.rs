@@ -1,42 +1,38 @@
-//! Handles the leader's response to a follower's fetch, partition by partition.
+//! Handles the leader's response to a follower's fetch on the shard that owns the partitions.
 
-use std::borrow::Cow;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use node::TopicIdPartition;
 use node::metrics::scalars::ShardCounterKind;
 use protocol::error::ErrorCode;
-use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
-use protocol::messages::fetch::{FetchResponse, PartitionData};
-use protocol::wire::Records;
-use replication::{AfterFetch, EpochEnd, LeaderFetchResult};
+use protocol::ids::LeaderEpoch;
+use replication::{AfterFetch, LeaderFetchResult};
 
-use super::fetch_loop::ReplicaFetcher;
 use super::fetch_state::{Activity, FollowedPartition};
-use crate::outbound::connection::{ResponseFrame, error_of};
-use crate::partition::append_as_follower::LeaderOffsets;
+use super::messages::{Event, Events, PartitionResponse};
+use super::replicas::Replicas;
 use crate::partition::truncate_log::TruncationTarget;
 use crate::partition::{AppendOutcome, AppendOutcomes};
 use crate::shard::Shard;
 
-impl ReplicaFetcher {
+impl Replicas {
     /// Begins to write what the leader returned.
-    pub(super) fn take(
-        self: &Rc<Self>,
-        shard: &Shard,
-        received: &ResponseFrame,
-        response: FetchResponse<'_>,
-    ) {
-        for topic in response.responses {
-            let named = self.topic_ids.borrow().get(&*topic.topic).copied();
-            let topic_id = named.unwrap_or(topic.topic_id);
-            for data in topic.partitions {
-                let key = TopicIdPartition::new(topic_id, PartitionIndex(data.partition_index));
-                let replica = self.replicas.borrow().get(&key).cloned();
-                if let Some(replica) = replica {
-                    self.take_partition(shard, &replica, &received.frame, data);
+    pub(super) fn take(self: &Rc<Self>, shard: &Shard, events: Events) {
+        for (key, event) in events {
+            let Some(replica) = self.find(&key) else {
+                continue;
+            };
+            match (event, replica.activity.get()) {
+                (Event::Response(response), Activity::Fetching)
+                    if replica.requested.get() == Some(response.requested) =>
+                {
+                    self.take_partition(shard, &replica, response)
                 }
+                // The fetcher pauses throttled replicas by itself.
+                (Event::PauseEnded, Activity::Paused(_) | Activity::Fetching) => {
+                    self.begin(&replica, Activity::Fetching)
+                }
+                _ => {} // Its epoch began after the request.
             }
         }
     }
@@ -45,24 +41,14 @@ impl ReplicaFetcher {
         self: &Rc<Self>,
         shard: &Shard,
         replica: &Rc<FollowedPartition>,
-        frame: &Bytes,
-        data: PartitionData<'_>,
+        response: PartitionResponse,
     ) {
-        let (Some(requested), Activity::Fetching) =
-            (replica.requested.get(), replica.activity.get())
-        else {
-            return; // Its epoch began after the request.
-        };
-        let received = match error_of(data.error_code) {
-            ErrorCode::None if data.diverging_epoch.end_offset >= 0 => {
-                LeaderFetchResult::Diverging(EpochEnd {
-                    epoch: LeaderEpoch(data.diverging_epoch.epoch),
-                    end: Offset(data.diverging_epoch.end_offset),
-                })
-            }
-            ErrorCode::None => LeaderFetchResult::Records,
-            error => LeaderFetchResult::Rejected(error),
-        };
+        let PartitionResponse {
+            requested,
+            result: received,
+            records,
+            offsets,
+        } = response;
         if let LeaderFetchResult::Rejected(error) = received {
             tracing::debug!(
                 partition = %replica.partition.name(),
@@ -71,14 +57,6 @@ impl ReplicaFetcher {
                 "the leader refused a fetch"
             );
         }
-        let records = match data.records {
-            Some(Records::Bytes(Cow::Borrowed(records))) => frame.slice_ref(records),
-            _ => Bytes::new(),
-        };
-        let offsets = LeaderOffsets {
-            high_watermark: Offset(data.high_watermark),
-            log_start: Offset(data.log_start_offset),
-        };
         if !records.is_empty() && replica.partition.is_throttled() {
             let (bytes, now) = (records.len(), ring::timer::now());
             let mut throttle = shard.node.follower_throttle.lock().expect("lock poisoned");
@@ -124,17 +102,13 @@ impl ReplicaFetcher {
     ) {
         if records.is_empty() {
             replica.on_fetched();
-            // If its log start has changed, the leader must know: it waits for that.
-            if replica.partition.fetch_position().ok() != replica.requested.get() {
-                self.begin(replica, Activity::Fetching);
-            }
-            return;
+            return self.continue_fetching(replica);
         }
         if ring::buffer::pool().is_over_limit() && shard.is_stalled_for_memory(&replica.partition) {
             // The write would keep the memory of the whole response.
             return self.begin(replica, Activity::paused_for(self.backoff));
         }
-        self.begin_work(replica);
+        self.begin(replica, Activity::Busy);
         let done = replica.clone();
         match replica.partition.append_fetched(records, epoch, done) {
             Ok(1..) => {}
@@ -144,7 +118,7 @@ impl ReplicaFetcher {
     }
 
     fn truncate(self: &Rc<Self>, replica: &Rc<FollowedPartition>, truncation: TruncationTarget) {
-        self.begin_work(replica);
+        self.begin(replica, Activity::Busy);
         let epoch = replica.partition.leader_epoch();
         let (this, replica) = (self.clone(), replica.clone());
         ring::spawn(async move {
@@ -166,8 +140,8 @@ impl AppendOutcomes for FollowedPartition {
             self.on_fetched();
         }
         ShardCounterKind::ReplicationBytesIn.add(result.map_or(0, |()| bytes as u64));
-        if let Some(fetcher) = self.fetcher.upgrade() {
-            fetcher.end_work(&self, result);
+        if let Some(replicas) = self.replicas.upgrade() {
+            replicas.end_work(&self, result);
         }
     }
 }

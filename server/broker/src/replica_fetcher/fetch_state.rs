@@ -1,4 +1,4 @@
-//! Tracks the fetch state of each partition that a fetcher replicates.
+//! Tracks the fetch state of each partition that a shard follows.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -10,13 +10,13 @@ use replication::FollowerFetchPosition;
 use crate::outbound::backoff::RetryBackoff;
 use crate::partition::Partition;
 use crate::partition::append_as_follower::LeaderOffsets;
-use crate::replica_fetcher::fetch_loop::ReplicaFetcher;
+use crate::replica_fetcher::replicas::Replicas;
 
-/// A partition that this node follows, with its state in the fetcher.
+/// A partition that this node follows, on the shard that owns it.
 pub struct FollowedPartition {
     pub partition: Rc<Partition>,
-    pub(super) fetcher: Weak<ReplicaFetcher>,
-    /// The position in the last request that named it.
+    pub(super) replicas: Weak<Replicas>,
+    /// The position that the fetcher was last given.
     pub requested: Cell<Option<FollowerFetchPosition>>,
     pub activity: Cell<Activity>,
     /// The backoff after rejected fetches. It is short at first: a new leader may not know its epoch yet, and
@@ -33,8 +33,10 @@ pub struct FollowedPartition {
 pub enum Activity {
     /// Its next records are fetched.
     Fetching,
-    /// Its log is written or truncated, or waits for the remote store.
+    /// Its log is written or truncated.
     Busy,
+    /// Its log waits for the remote store.
+    Downloading,
     /// Not fetched until this time.
     Paused(Instant),
     /// The leader's log start and end offsets are being requested.
@@ -52,10 +54,10 @@ impl Activity {
 }
 
 impl FollowedPartition {
-    pub(super) fn new(partition: Rc<Partition>, fetcher: Weak<ReplicaFetcher>) -> Rc<Self> {
+    pub(super) fn new(partition: Rc<Partition>, replicas: Weak<Replicas>) -> Rc<Self> {
         Rc::new(FollowedPartition {
             partition,
-            fetcher,
+            replicas,
             requested: Cell::new(None),
             activity: Cell::new(Activity::Fetching),
             retry: RefCell::default(),
@@ -76,13 +78,6 @@ impl FollowedPartition {
             let high_watermark = self.leader_offsets.get().0.high_watermark;
             let lag = high_watermark.0.saturating_sub(log.log_end_offset().0);
             self.lag.set(lag.max(0));
-        }
-    }
-
-    pub fn pause_end(&self) -> Option<Instant> {
-        match self.activity.get() {
-            Activity::Paused(end) => Some(end),
-            _ => None,
         }
     }
 

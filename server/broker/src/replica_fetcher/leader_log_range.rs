@@ -17,13 +17,13 @@ use protocol::messages::list_offsets::{
 };
 use replication::{AfterFetch, FollowerFetchPosition, LeaderFetchResult};
 
-use super::fetch_loop::{FetchError, ReplicaFetcher};
 use super::fetch_state::FollowedPartition;
-use crate::outbound::connection::{
-    BrokerConnection, OutboundError, ResponseFrame, SentRequest, error_of,
-};
+use super::messages::LeaderRequest;
+use super::replicas::Replicas;
+use crate::outbound::connection::{OutboundError, ResponseFrame, error_of};
 use crate::partition::Partition;
 use crate::shard::Shard;
+use crate::shard::messaging::PendingShardResponse;
 
 /// The requested offset, as its timestamp in ListOffsets.
 #[derive(Clone, Copy)]
@@ -44,25 +44,16 @@ impl Offsets {
     }
 }
 
-impl ReplicaFetcher {
+impl Replicas {
     /// Finds the ranges of the partitions that are out of range, and where to continue.
-    pub(super) async fn find_ranges(
-        self: &Rc<Self>,
-        shard: &Shard,
-        connection: &BrokerConnection,
-    ) -> Result<(), FetchError> {
+    pub(super) async fn find_ranges(self: &Rc<Self>, shard: &Rc<Shard>) {
         let replicas = self.out_of_range.take();
         if replicas.is_empty() {
-            return Ok(());
+            return;
         }
         let queries = [OffsetQuery::End, OffsetQuery::Start];
-        let [ends, starts] = match list_offsets(shard, connection, &replicas, queries).await {
-            Ok(found) => found,
-            Err(error) => {
-                // The next connection repeats the request.
-                self.out_of_range.borrow_mut().extend(replicas);
-                return Err(error.into());
-            }
+        let Some([ends, starts]) = self.list_offsets(shard, &replicas, queries).await else {
+            return (replicas.iter()).for_each(|it| self.take_step(it, AfterFetch::Pause));
         };
         for replica in &replicas {
             let partition = &replica.partition;
@@ -81,8 +72,68 @@ impl ReplicaFetcher {
             };
             self.take_step(replica, step);
         }
-        Ok(())
     }
+
+    /// Sends both requests, and then waits for their responses. `None` if one has none.
+    pub(super) async fn list_offsets(
+        &self,
+        shard: &Rc<Shard>,
+        replicas: &[Rc<FollowedPartition>],
+        queries: [OffsetQuery; 2],
+    ) -> Option<[Offsets; 2]> {
+        let [first, second] = queries.map(|it| self.send_query(shard, replicas, it));
+        Some([offsets(&first.await?)?, offsets(&second.await?)?])
+    }
+
+    fn send_query(
+        &self,
+        shard: &Rc<Shard>,
+        replicas: &[Rc<FollowedPartition>],
+        bound: OffsetQuery,
+    ) -> PendingShardResponse<Option<ResponseFrame>> {
+        let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
+        for FollowedPartition { partition, .. } in replicas.iter().map(|replica| &**replica) {
+            let partitions = topics.entry(&partition.topic).or_default();
+            partitions.push(ListOffsetsPartition {
+                partition_index: partition.key.partition.0,
+                current_leader_epoch: partition.leader_epoch().0,
+                timestamp: bound as i64,
+                ..Default::default()
+            });
+        }
+        let topic = |(name, partitions): (&str, _)| ListOffsetsTopic {
+            name: Cow::Owned(name.to_owned()),
+            partitions,
+        };
+        let request = ListOffsetsRequest {
+            replica_id: shard.node.broker_id.0,
+            topics: topics.into_iter().map(topic).collect(),
+            ..Default::default()
+        };
+        let version = match bound {
+            OffsetQuery::End | OffsetQuery::Start => shard.request_versions().list_offsets,
+            // Every broker with tiered storage has it.
+            OffsetQuery::LocalStart => 8,
+        };
+        let request = LeaderRequest {
+            leader: self.leader,
+            api: ApiKey::ListOffsets,
+            version,
+            encode: Box::new(move |encoder, version| request.encode(encoder, version)),
+        };
+        shard.send_request(self.fetcher, request)
+    }
+}
+
+/// Logs why a leader's response cannot be decoded.
+pub(super) fn valid<T>(decoded: Result<T, OutboundError>) -> Option<T> {
+    static LINES: LineLimit = LineLimit::few();
+    if let Err(error) = &decoded
+        && let Some(more) = LINES.due(())
+    {
+        tracing::warn!(%error, "could not get the offsets of a leader; retrying{more}");
+    }
+    decoded.ok()
 }
 
 /// Whether the log stays as it is, since the controller can still elect it. The heartbeats ask for that
@@ -129,57 +180,8 @@ fn keep_longer_log(
     keeping != Keeping::Expired
 }
 
-/// Sends both requests, and then waits for their responses.
-pub(super) async fn list_offsets(
-    shard: &Shard,
-    connection: &BrokerConnection,
-    replicas: &[Rc<FollowedPartition>],
-    [first, second]: [OffsetQuery; 2],
-) -> Result<[Offsets; 2], OutboundError> {
-    let timeout = shard.config.replication.socket_timeout;
-    let first = send_request(shard, connection, replicas, first)?;
-    let second = send_request(shard, connection, replicas, second)?;
-    let first = offsets(&first.response(timeout).await?)?;
-    let second = offsets(&second.response(timeout).await?)?;
-    Ok([first, second])
-}
-
-fn send_request(
-    shard: &Shard,
-    connection: &BrokerConnection,
-    replicas: &[Rc<FollowedPartition>],
-    bound: OffsetQuery,
-) -> Result<SentRequest, OutboundError> {
-    let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for FollowedPartition { partition, .. } in replicas.iter().map(|replica| &**replica) {
-        let partitions = topics.entry(&partition.topic).or_default();
-        partitions.push(ListOffsetsPartition {
-            partition_index: partition.key.partition.0,
-            current_leader_epoch: partition.leader_epoch().0,
-            timestamp: bound as i64,
-            ..Default::default()
-        });
-    }
-    let topic = |(name, partitions)| ListOffsetsTopic {
-        name: Cow::Borrowed(name),
-        partitions,
-    };
-    let request = ListOffsetsRequest {
-        replica_id: shard.node.broker_id.0,
-        topics: topics.into_iter().map(topic).collect(),
-        ..Default::default()
-    };
-    let version = match bound {
-        OffsetQuery::End | OffsetQuery::Start => shard.request_versions().list_offsets,
-        // Every broker with tiered storage has it.
-        OffsetQuery::LocalStart => 8,
-    };
-    let encode = |encoder: &mut _, version| request.encode(encoder, version);
-    connection.send_request(ApiKey::ListOffsets, version, encode)
-}
-
-fn offsets(received: &ResponseFrame) -> Result<Offsets, OutboundError> {
-    let response = received.decode(ListOffsetsResponse::decode)?;
+fn offsets(received: &ResponseFrame) -> Option<Offsets> {
+    let response = valid(received.decode(ListOffsetsResponse::decode))?;
     let mut offsets = HashMap::new();
     for topic in &response.topics {
         for partition in &topic.partitions {
@@ -191,5 +193,5 @@ fn offsets(received: &ResponseFrame) -> Result<Offsets, OutboundError> {
             offsets.insert(name, offset);
         }
     }
-    Ok(Offsets(offsets))
+    Some(Offsets(offsets))
 }

@@ -24,10 +24,10 @@ use protocol::messages::offset_for_leader_epoch::{
 use replication::AfterFetch;
 use tiering::Segment;
 
-use super::fetch_loop::ReplicaFetcher;
 use super::fetch_state::{Activity, FollowedPartition};
-use super::leader_log_range::{OffsetQuery, Offsets, list_offsets};
-use crate::outbound::connection::{BrokerConnection, OutboundError};
+use super::leader_log_range::{OffsetQuery, Offsets, valid};
+use super::messages::LeaderRequest;
+use super::replicas::Replicas;
 use crate::shard::Shard;
 
 /// The version of OffsetForLeaderEpoch since Kafka 2.8.
@@ -60,31 +60,26 @@ enum SkipError {
     Log(ErrorCode),
 }
 
-impl ReplicaFetcher {
+impl Replicas {
     /// Takes steps 1 and 2 for all partitions that wait for them.
-    pub(super) async fn skip_tiered(
-        self: &Rc<Self>,
-        shard: &Rc<Shard>,
-        connection: &BrokerConnection,
-    ) -> Result<(), OutboundError> {
+    pub(super) async fn skip_tiered(self: &Rc<Self>, shard: &Rc<Shard>) {
         let replicas = self.tiered.take();
-        let searched = self.search(shard, connection, &replicas).await;
+        self.search(shard, &replicas).await;
         for replica in &replicas {
             if replica.activity.get() == Activity::Tiered {
                 self.take_step(replica, AfterFetch::Pause);
             }
         }
-        searched
     }
 
+    /// `None` if the leader has not responded.
     async fn search(
         self: &Rc<Self>,
         shard: &Rc<Shard>,
-        connection: &BrokerConnection,
         replicas: &[Rc<FollowedPartition>],
-    ) -> Result<(), OutboundError> {
+    ) -> Option<()> {
         let queries = [OffsetQuery::Start, OffsetQuery::LocalStart];
-        let starts = list_offsets(shard, connection, replicas, queries).await?;
+        let starts = self.list_offsets(shard, replicas, queries).await?;
         let mut searches = Vec::new();
         for replica in replicas {
             match Search::new(shard, replica, &starts) {
@@ -97,14 +92,14 @@ impl ReplicaFetcher {
                 report(&search.replica, &SkipError::NoSegment);
             }
             if searches.is_empty() {
-                return Ok(());
+                return Some(());
             }
-            let confirmed = confirm(shard, connection, &searches).await?;
+            let confirmed = confirm(shard, self, &searches).await?;
             for (mut search, is_confirmed) in
                 std::mem::take(&mut searches).into_iter().zip(confirmed)
             {
                 if is_confirmed {
-                    self.begin(&search.replica, Activity::Busy);
+                    self.begin(&search.replica, Activity::Downloading);
                     ring::spawn(self.clone().restart(shard.clone(), search));
                 } else {
                     search.candidates.pop();
@@ -124,7 +119,6 @@ impl ReplicaFetcher {
             }
         };
         self.take_step(&search.replica, step);
-        self.ready.notify();
     }
 }
 
@@ -195,11 +189,7 @@ impl Search {
 }
 
 /// Returns for each search whether the leader's log has all records of its best candidate.
-async fn confirm(
-    shard: &Shard,
-    connection: &BrokerConnection,
-    searches: &[Search],
-) -> Result<Vec<bool>, OutboundError> {
+async fn confirm(shard: &Rc<Shard>, of: &Replicas, searches: &[Search]) -> Option<Vec<bool>> {
     let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for search in searches {
         let partition = &search.replica.partition;
@@ -212,21 +202,22 @@ async fn confirm(
                 leader_epoch: search.best().last_epoch().0,
             });
     }
-    let topic = |(name, partitions)| OffsetForLeaderTopic {
-        topic: Cow::Borrowed(name),
+    let topic = |(name, partitions): (&str, _)| OffsetForLeaderTopic {
+        topic: Cow::Owned(name.to_owned()),
         partitions,
     };
     let request = OffsetForLeaderEpochRequest {
         replica_id: shard.node.broker_id.0,
         topics: topics.into_iter().map(topic).collect(),
     };
-    let encode = |encoder: &mut _, version| request.encode(encoder, version);
-    let sent =
-        connection.send_request(ApiKey::OffsetForLeaderEpoch, EPOCH_REQUEST_VERSION, encode)?;
-    let received = sent
-        .response(shard.config.replication.socket_timeout)
-        .await?;
-    let response = received.decode(OffsetForLeaderEpochResponse::decode)?;
+    let request = LeaderRequest {
+        leader: of.leader,
+        api: ApiKey::OffsetForLeaderEpoch,
+        version: EPOCH_REQUEST_VERSION,
+        encode: Box::new(move |encoder, version| request.encode(encoder, version)),
+    };
+    let received = shard.send_request(of.fetcher, request).await?;
+    let response = valid(received.decode(OffsetForLeaderEpochResponse::decode))?;
     let mut ends = BTreeMap::new();
     for topic in &response.topics {
         for end in topic.partitions.iter().filter(|it| it.error_code == 0) {
@@ -240,7 +231,7 @@ async fn confirm(
             it.leader_epoch == segment.last_epoch().0 && it.end_offset >= segment.end.0
         })
     };
-    Ok(searches.iter().map(is_confirmed).collect())
+    Some(searches.iter().map(is_confirmed).collect())
 }
 
 fn report(replica: &FollowedPartition, error: &SkipError) {

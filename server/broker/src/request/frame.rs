@@ -9,7 +9,7 @@
 //! size of an earlier frame or receive of the same connection.
 
 use bytes::Bytes;
-use ring::buffer::PooledBuffer;
+use ring::buffer::{PooledBuffer, class_at_least, pool};
 
 use crate::request::SIZE_PREFIX_BYTES;
 
@@ -94,6 +94,10 @@ impl FrameReader {
     /// after a receive, so that a connection which waits for memory allocates none.
     pub fn take_buffer(&mut self) -> (PooledBuffer, usize) {
         self.make_room();
+        self.take_as_it_is()
+    }
+
+    fn take_as_it_is(&mut self) -> (PooledBuffer, usize) {
         let limit = match self.size_at(&self.buffer) {
             Ok(Some(size)) if SIZE_PREFIX_BYTES + size > TOGETHER_FRAME_BYTES_MAX => {
                 (SIZE_PREFIX_BYTES + size).saturating_sub(self.buffer.len())
@@ -118,7 +122,12 @@ impl FrameReader {
     /// when a buffer is full, so that small ones share it: [`FrameReader::split_frames`] returns the rest.
     pub fn append(&mut self, mut bytes: &[u8], frames: &mut Vec<Bytes>) -> Result<(), FrameError> {
         while !bytes.is_empty() {
-            let (mut buffer, limit) = self.take_buffer();
+            // A frame that begins within these bytes has not waited for memory.
+            match pool().is_scarce() {
+                true => self.buffer.make_room(),
+                false => self.make_room(),
+            }
+            let (mut buffer, limit) = self.take_as_it_is();
             let room = limit.min(buffer.spare_bytes());
             let (fitting, rest) = bytes.split_at(room.min(bytes.len()));
             buffer.extend_from_slice(fitting);
@@ -173,6 +182,45 @@ impl FrameReader {
         self.buffer.len()
     }
 
+    /// What has arrived of an incomplete frame, without its size.
+    pub fn partial_frame(&self) -> &[u8] {
+        self.buffer.get(SIZE_PREFIX_BYTES..).unwrap_or_default()
+    }
+
+    /// Whether the incomplete frame needs no more memory.
+    pub fn has_whole_buffer(&self) -> bool {
+        (1..=self.buffer.capacity()).contains(&self.frame_bytes())
+    }
+
+    /// The memory that [`FrameReader::make_room`] would add.
+    pub fn growth_bytes(&self) -> usize {
+        let capacity = class_at_least(self.buffer.len() + self.wanted_room());
+        capacity.saturating_sub(self.buffer.capacity())
+    }
+
+    /// Grows the buffer for the next receive.
+    pub fn make_room(&mut self) {
+        self.buffer.reserve(self.wanted_room());
+    }
+
+    fn wanted_room(&self) -> usize {
+        let frame = self.frame_bytes();
+        if frame <= self.buffer.capacity() || frame > self.trusted_bytes {
+            return 1;
+        }
+        let capacity = match frame <= TOGETHER_FRAME_BYTES_MAX {
+            true => frame.max(self.together_bytes),
+            false => frame,
+        };
+        capacity - self.buffer.len()
+    }
+
+    /// The size of the incomplete frame with its prefix, or 0 while that is not known.
+    fn frame_bytes(&self) -> usize {
+        let size = self.size_at(&self.buffer).ok().flatten();
+        size.map_or(0, |size| SIZE_PREFIX_BYTES + size)
+    }
+
     /// The number of bytes in complete frames at the beginning.
     fn whole_frames(&mut self) -> Result<usize, FrameError> {
         let mut at = 0;
@@ -210,22 +258,6 @@ impl FrameReader {
             });
         }
         Ok(Some(size as usize))
-    }
-
-    fn make_room(&mut self) {
-        if self.buffer.capacity() == 0 {
-            self.buffer = PooledBuffer::with_capacity(FIRST_BUFFER_BYTES);
-        }
-        let size = self.size_at(&self.buffer).ok().flatten();
-        let frame = size.map_or(0, |size| SIZE_PREFIX_BYTES + size);
-        if frame > self.buffer.capacity() && frame <= self.trusted_bytes {
-            let capacity = match frame <= TOGETHER_FRAME_BYTES_MAX {
-                true => frame.max(self.together_bytes),
-                false => frame,
-            };
-            self.buffer.reserve(capacity - self.buffer.len());
-        }
-        self.buffer.make_room();
     }
 }
 

@@ -148,6 +148,7 @@ impl ShardOutbox {
 
     /// Sends a message to another shard, in order after those sent before.
     pub fn post(self: &Rc<Self>, to: ShardId, message: ShardMessage) {
+        ShardCounterKind::MessagesSent.add(1);
         let mut waiting = self.waiting[to.0].borrow_mut();
         if waiting.is_empty() {
             match self.senders[to.0].try_send(message) {
@@ -165,12 +166,14 @@ impl ShardOutbox {
         }
     }
 
-    /// The same without waking that shard, see [`MailboxSender::try_send_quietly`]. Its timers wake it ten times a second.
+    /// The same without waking that shard, see [`MailboxSender::try_send_quietly`]. An idle one wakes twice a minute.
     pub fn post_quietly(self: &Rc<Self>, to: ShardId, message: ShardMessage) {
         if self.backlog() > 0 {
             self.post(to, message);
         } else if let Err(full) = self.senders[to.0].try_send_quietly(message) {
             self.post(to, full.0);
+        } else {
+            ShardCounterKind::MessagesSent.add(1);
         }
     }
 

@@ -32,7 +32,7 @@ pub struct AppendParams {
     pub acks: Acks,
     /// The deadline for replication with acks=all.
     pub deadline: Instant,
-    /// How long a partition's disk may have stalled, if the shard that received the request is at its memory limit.
+    /// How long a partition's disk may have stalled, if the node is at its memory limit.
     pub stall_max: Option<Duration>,
 }
 

@@ -27,7 +27,7 @@ use crate::request::frame::{FIRST_BUFFER_BYTES, FrameReader};
 const RECEIVE_BYTES_MAX: usize = 256 * 1024;
 /// The plaintext of one send. Its records fit into a pooled buffer of 256 KiB.
 const BATCH_BYTES: usize = 15 * PLAINTEXT_BYTES_MAX;
-/// The same for a buffer of 16 KiB, while half of the shard's memory is in use. Otherwise clients that do not
+/// The same for a buffer of 16 KiB, while half of the memory for requests is in use. Otherwise clients that do not
 /// read could hold all of it.
 const SCARCE_BATCH_BYTES: usize = 15 * 1024;
 /// Other tasks run after this number of batches.
@@ -198,8 +198,7 @@ impl TlsConnectionState {
 }
 
 fn batch_bytes() -> usize {
-    let pool = pool();
-    match pool.in_use_bytes() > pool.limit_bytes() / 2 {
+    match pool().is_scarce() {
         true => SCARCE_BATCH_BYTES,
         false => BATCH_BYTES,
     }

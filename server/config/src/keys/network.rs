@@ -33,7 +33,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("queued.max.requests", Int, Some("500"), AtLeast(1), READ_ONLY,
         "Accepted without effect. How many requests may wait to be handled before sockets are no longer read."),
     row("queued.max.request.bytes", Long, Some("-1"), Any, READ_ONLY,
-        "Memory of requests and answers in progress; beyond it sockets are not read. -1 means an eighth of the memory, at most 512 MiB or 32 MiB for each shard, whichever is more."),
+        "Memory of requests and answers in progress; beyond it sockets are not read. -1 means an eighth of the memory, at most 2 GiB."),
     row("socket.send.buffer.bytes", Int, Some("262144"), Any, READ_ONLY,
         "SO_SNDBUF of connections; -1 leaves it to the system. Kafka's default is 102400."),
     row("socket.receive.buffer.bytes", Int, Some("-1"), Any, READ_ONLY,

@@ -8,6 +8,8 @@ macro_rules! append_to {
             "Time in which a shard did not wait for work.";
         ShardTurnDuration = histogram("chiplog_shard_turn_duration_seconds"), [shard],
             "Time of one turn of a shard's event loop, in which its other work waits.";
+        ShardMessages = counter("chiplog_shard_messages_total"), [shard],
+            "Messages that a shard has sent to other shards.";
         ShardMailboxFull = counter("chiplog_shard_mailbox_full_total"), [shard],
             "Messages of a shard that waited because another shard's mailbox was full.";
         ShardConnectionMoves = counter("chiplog_shard_connection_moves_total"), [shard],

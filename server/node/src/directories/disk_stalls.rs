@@ -41,7 +41,7 @@ impl LogDirectories {
         }
     }
 
-    /// After this time of a stall a disk gets no more appends from this shard. `None` while the shard is within
+    /// After this time of a stall a disk gets no more appends. `None` while the node is within
     /// its memory limit.
     #[inline]
     pub fn stall_max(&self) -> Option<Duration> {
@@ -49,8 +49,8 @@ impl LogDirectories {
         if !pool.is_over_limit() {
             return None;
         }
-        // The last quarter of the reserve is kept for the other disks.
-        match pool.in_use_bytes() / 7 < pool.limit_bytes() / 4 {
+        // The second half of the reserve is kept for the other disks.
+        match pool.in_use_bytes() / 3 < pool.limit_bytes() / 2 {
             true => Some(BUSY_MAX),
             false => Some(self.memory_wait_max()),
         }

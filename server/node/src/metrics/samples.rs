@@ -73,6 +73,13 @@ pub fn add_samples(
     }
     add_quotas(samples, shards);
     add_sums(samples, shards);
+    let memory = shards[0].request_memory;
+    samples.add(MetricSeries::RequestMemoryBytes, &[], memory.in_use_bytes());
+    samples.add(
+        MetricSeries::RequestMemoryLimitBytes,
+        &[],
+        memory.limit_bytes(),
+    );
     add_idle_shares(samples, shards);
     for (number, shard) in shards.iter().enumerate() {
         add_shard(samples, number, shard);
@@ -307,7 +314,7 @@ fn add_shard(samples: &mut MetricSamplesOfScrape, number: usize, shard: &ShardCo
     let labels = [number.into()];
     let responses = shard.gauges[ShardGaugeKind::QueuedResponses as usize];
     let delayed_messages = shard.counts[ShardCounterKind::MessagesDelayedByMailbox as usize];
-    let (memory, memory_max) = (shard.request_memory_bytes, shard.request_memory_bytes_max);
+    let messages = shard.counts[ShardCounterKind::MessagesSent as usize];
     let moves = shard.counts[ShardCounterKind::ConnectionsMovedAway as usize];
     samples.add(MetricSeries::ShardConnectionMoves, &labels, moves);
     samples.add(MetricSeries::ResponseQueueSize, &labels, responses);
@@ -318,6 +325,5 @@ fn add_shard(samples: &mut MetricSamplesOfScrape, number: usize, shard: &ShardCo
     );
     samples.add_histogram(MetricSeries::ShardTurnDuration, &labels, &shard.turns);
     samples.add(MetricSeries::ShardMailboxFull, &labels, delayed_messages);
-    samples.add(MetricSeries::RequestMemoryBytes, &labels, memory);
-    samples.add(MetricSeries::RequestMemoryLimitBytes, &labels, memory_max);
+    samples.add(MetricSeries::ShardMessages, &labels, messages);
 }

@@ -33,6 +33,8 @@ pub enum ShardCounterKind {
     ReplicationBytesIn,
     ReplicationBytesOut,
     FetchSessionEvictions,
+    /// Messages to other shards.
+    MessagesSent,
     /// Messages that waited for room in another shard's mailbox.
     MessagesDelayedByMailbox,
     /// Connections that continued on another shard.

@@ -35,8 +35,8 @@ pub struct ShardCountersSnapshot {
     pub(super) turns: DurationHistogramSnapshot,
     pub(super) busy_since_start: RuntimeBusyTime,
     pub(super) busy_recently: RuntimeBusyTime,
-    pub(super) request_memory_bytes: usize,
-    pub(super) request_memory_bytes_max: usize,
+    /// The node's, which is exact when all shards have made their copies.
+    pub(super) request_memory: ring::buffer::BufferPoolCounters,
 }
 
 impl ShardCountersSnapshot {
@@ -49,7 +49,8 @@ impl ShardCountersSnapshot {
         }
         let requests = with_counters(|it| it.requests.snapshot());
         budget.yield_if_used_up().await;
-        let (now, busy, pool) = (ring::timer::now(), ring::busy_time(), ring::buffer::pool());
+        ring::buffer::report_use();
+        let (now, busy) = (ring::timer::now(), ring::busy_time());
         with_counters(|counters| ShardCountersSnapshot {
             counts: scalars::counts(),
             gauges: scalars::gauges(),
@@ -67,8 +68,7 @@ impl ShardCountersSnapshot {
                 busy: busy.busy.saturating_sub(first.busy),
                 elapsed: busy.elapsed.saturating_sub(first.elapsed),
             }),
-            request_memory_bytes: pool.in_use_bytes(),
-            request_memory_bytes_max: pool.limit_bytes(),
+            request_memory: ring::buffer::pool(),
         })
     }
 }

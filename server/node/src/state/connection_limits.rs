@@ -165,6 +165,11 @@ impl ConnectionLimiter {
         self.counts().are_exceeded()
     }
 
+    /// The number of connections of all listeners.
+    pub fn connections(&self) -> usize {
+        self.counts().broker.connections
+    }
+
     fn counts(&self) -> MutexGuard<'_, ConnectionLimiterState> {
         self.counts.lock().expect("lock poisoned")
     }

@@ -4,42 +4,43 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 /// The maximum, on machines with much memory.
-const REQUESTS_BYTES_MAX: usize = 512 << 20;
-/// The maximum is at least this for each shard, so that a shard of many still has room for large frames, and keeps
-/// their buffers instead of mapping new ones.
-const SHARD_REQUESTS_BYTES_MAX: usize = 32 << 20;
-/// The maximum for unused buffers is the one for requests divided by this.
-const CACHED_SHARE_OF_MAX: usize = 8;
-/// The divisors of the available memory. Freed memory stays with the process for a while, and logs,
+const REQUESTS_BYTES_MAX: usize = 2 << 30;
+/// The divisor of the available memory. Freed memory stays with the process for a while, and logs,
 /// groups and the page cache need the rest.
 const REQUESTS_SHARE: usize = 8;
-const CACHED_SHARE: usize = 64;
+/// The limit for unused buffers is the one for requests divided by this.
+const CACHED_SHARE: usize = 8;
 
 /// The control group hierarchies with memory limits, and the files that have the limits.
 const V2: (&str, &[&str]) = ("sys/fs/cgroup", &["memory.max", "memory.high"]);
 const V1: (&str, &[&str]) = ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"]);
 
 /// The memory limits of all shards together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct NodeMemoryLimits {
     /// The limit for requests and their responses.
     pub requests_bytes: usize,
     /// The limit for unused buffers that are kept for later requests.
     pub cached_bytes: usize,
+    /// Whether each of the permits to exceed the limit is taken (`broker/shard/memory_admission`).
+    pub exceeding: [Arc<AtomicBool>; 4],
 }
 
 impl NodeMemoryLimits {
     /// Uses `requests_bytes` if it is set, otherwise a part of the available memory. `root` is `/`
     /// except in tests.
-    pub fn new(requests_bytes: Option<usize>, shards: usize, root: &Path) -> NodeMemoryLimits {
+    pub fn new(requests_bytes: Option<usize>, root: &Path) -> NodeMemoryLimits {
         let usable = usable_bytes(root).unwrap_or(usize::MAX);
-        let bytes_max = REQUESTS_BYTES_MAX.max(SHARD_REQUESTS_BYTES_MAX * shards);
+        let requests_bytes =
+            requests_bytes.unwrap_or(REQUESTS_BYTES_MAX.min(usable / REQUESTS_SHARE));
         NodeMemoryLimits {
-            requests_bytes: requests_bytes
-                .unwrap_or_else(|| bytes_max.min(usable / REQUESTS_SHARE)),
-            cached_bytes: (bytes_max / CACHED_SHARE_OF_MAX).min(usable / CACHED_SHARE),
+            requests_bytes,
+            cached_bytes: requests_bytes.min(usable / REQUESTS_SHARE) / CACHED_SHARE,
+            exceeding: Default::default(),
         }
     }
 }
@@ -90,19 +91,19 @@ mod tests {
     /// Paths relative to the root, and the contents of the files.
     type Files = [(&'static str, &'static str)];
 
-    /// The budget with these files, on a machine with 16 GiB.
-    fn budget(files: &Files, shards: usize) -> NodeMemoryLimits {
+    /// The budget with these files, on a machine with 32 GiB.
+    fn budget(files: &Files) -> NodeMemoryLimits {
         let root = tempfile::tempdir().unwrap();
         let machine = [(
             "proc/meminfo",
-            "MemTotal:       16777216 kB\nMemFree: 1 kB\n",
+            "MemTotal:       33554432 kB\nMemFree: 1 kB\n",
         )];
         for (path, text) in machine.iter().chain(files) {
             let path = root.path().join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        NodeMemoryLimits::new(None, shards, root.path())
+        NodeMemoryLimits::new(None, root.path())
     }
 
     #[test]
@@ -118,14 +119,14 @@ mod tests {
         );
         let own = "sys/fs/cgroup/pods/a/memory.max";
         let cases: [(&str, &Files, usize); 8] = [
-            ("a large machine", &[], 512),
+            ("a large machine", &[], 2048),
             (
                 "a small machine",
                 &[("proc/meminfo", "MemTotal: 262144 kB\n")],
                 32,
             ),
             ("v2", &[v2, (own, "67108864\n")], 8),
-            ("v2 without a limit", &[v2, (own, "max\n")], 512),
+            ("v2 without a limit", &[v2, (own, "max\n")], 2048),
             (
                 "v2, a limit further out",
                 &[
@@ -165,24 +166,15 @@ mod tests {
             ),
         ];
         for (name, files, requests_mib) in cases {
-            let budget = budget(files, 2);
+            let budget = budget(files);
             assert_eq!(budget.requests_bytes, requests_mib * MIB, "{name}");
             assert_eq!(budget.cached_bytes, requests_mib * MIB / 8, "{name}");
         }
     }
 
     #[test]
-    fn the_maximum_grows_with_many_shards() {
-        for (shards, requests_mib) in [(16, 512), (32, 1024), (64, 2048), (128, 2048)] {
-            let budget = budget(&[], shards);
-            assert_eq!(budget.requests_bytes, requests_mib * MIB, "{shards}");
-            assert_eq!(budget.cached_bytes, requests_mib * MIB / 8, "{shards}");
-        }
-    }
-
-    #[test]
     fn a_configured_limit_is_used() {
-        let given = NodeMemoryLimits::new(Some(7), 64, Path::new("/"));
+        let given = NodeMemoryLimits::new(Some(7), Path::new("/"));
         assert_eq!(given.requests_bytes, 7);
     }
 }

@@ -63,6 +63,10 @@ impl OfflinePartitions {
         self.changes.load(Ordering::Acquire)
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.changes() == 0 || self.lock().is_empty()
+    }
+
     pub fn keys(&self) -> Vec<TopicIdPartition> {
         if self.changes() == 0 {
             return Vec::new();

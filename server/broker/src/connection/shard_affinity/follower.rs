@@ -1,5 +1,5 @@
-//! Chooses the shard that serves a follower's connection. chiplog fetches over one connection for each of its
-//! shards. Where both brokers have placed them alike (`node/state/shard_placement`), all partitions of such a connection
+//! Chooses the shard that serves a follower's connection. A chiplog broker with few shards fetches over one connection for
+//! each of them. Where both brokers have placed them alike (`node/state/shard_placement`), all partitions of such a connection
 //! also belong to one shard here, which then serves the fetches alone.
 //!
 //! Otherwise the connection moves only to a shard with more than half of its partitions. Kafka fetches everything

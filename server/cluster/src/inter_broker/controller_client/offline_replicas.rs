@@ -22,6 +22,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 pub async fn report_forever(shard: Rc<Shard>) {
     report_found_logs(&shard);
     while !shard.is_stopping() {
+        shard.until_any_is_offline().await;
         report(&shard).await;
         ring::timer::sleep(INTERVAL).await;
     }

@@ -1,0 +1,131 @@
+//! Counts what a node needs with 2, 16 and 64 shards. Only the shards' threads grow with them, and the messages to the
+//! shards that a request touches.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use chiplog_tests::cluster::{Cluster, POLL};
+use chiplog_tests::node::Node;
+use chiplog_tests::raw::batch;
+use chiplog_tests::state::{SOON, reach_in_steps};
+
+use super::{produce_to_all, start_cluster, start_node};
+use crate::metrics_page::MetricsPage;
+
+const SHARDS: [i32; 3] = [2, 16, 64];
+
+/// Each thread's name, and how often it has gone to sleep. Without the kernel's workers, which end when they are idle.
+fn threads(node: &Node) -> BTreeMap<String, (String, u64)> {
+    let tasks = fs::read_dir(format!("/proc/{}/task", node.process_id())).unwrap();
+    let thread = |task: fs::DirEntry| {
+        let status = fs::read_to_string(task.path().join("status")).ok()?;
+        let field = |name| Some(status.lines().find_map(|it| it.strip_prefix(name))?.trim());
+        let (name, sleeps) = (field("Name:")?, field("voluntary_ctxt_switches:")?);
+        let counted = (
+            field("Pid:")?.to_owned(),
+            (name.to_owned(), sleeps.parse().ok()?),
+        );
+        (!name.starts_with("iou-wrk")).then_some(counted)
+    };
+    tasks.flatten().filter_map(thread).collect()
+}
+
+/// The wake-ups of all other shards while the first one, which has the node's timers, has 30.
+fn idle_wake_ups(node: &Node) -> u64 {
+    let sleeps = || {
+        let shards = threads(node)
+            .into_values()
+            .filter(|it| it.0.starts_with("shard-"));
+        shards.fold([0, 0], |mut sums, (name, sleeps)| {
+            sums[usize::from(name != "shard-0")] += sleeps;
+            sums
+        })
+    };
+    let before = sleeps();
+    let after = reach_in_steps(POLL, "the first shard has woken", SOON, || {
+        Some(sleeps()).filter(|now| now[0] >= before[0] + 30)
+    });
+    after[1] - before[1]
+}
+
+#[test]
+fn threads_wake_ups_and_messages_of_a_node() {
+    for shards in SHARDS {
+        let node = start_node(&[
+            ("num.shards", &shards.to_string()),
+            // These ask every shard for its partitions.
+            ("replica.high.watermark.checkpoint.interval.ms", "600000"),
+            ("log.cleaner.backoff.ms", "600000"),
+        ]);
+        let other_threads = threads(&node).len() - shards as usize;
+
+        node.create_topic("keyed", shards);
+        let (mut client, records) = (node.connect(), batch(&[b"value"]));
+        let mut messages_after_request = || {
+            let errors = produce_to_all(&mut client, "keyed", shards, &records);
+            assert_eq!(errors, vec![0; shards as usize]);
+            MetricsPage::of(&node).sum("chiplog_shard_messages_total", &[]) as i32
+        };
+        let before = messages_after_request();
+        let messages = messages_after_request() - before;
+
+        let mut wake_ups = Vec::new();
+        reach_in_steps(POLL, "idle shards sleep", SOON, || {
+            wake_ups.push(idle_wake_ups(&node));
+            println!(
+                "{shards} shards: {other_threads} other threads, {messages} messages, wake-ups {wake_ups:?}"
+            );
+            wake_ups.contains(&0).then_some(())
+        });
+        assert!(other_threads <= 16, "{:?}", threads(&node).values());
+        assert_eq!(messages, 2 * (shards - 1), "to each other shard and back");
+    }
+}
+
+/// The established connections to the listeners of all brokers.
+fn connections(cluster: &Cluster) -> usize {
+    let ports = Vec::from_iter(cluster.brokers().map(|it| format!(":{:04X}", it.port())));
+    let table = |name| fs::read_to_string(format!("/proc/net/{name}")).unwrap_or_default();
+    let is_counted = |line: &&str| {
+        let fields = Vec::from_iter(line.split_whitespace());
+        fields[3] == "01" && ports.iter().any(|port| fields[1].ends_with(port))
+    };
+    (table("tcp") + &table("tcp6"))
+        .lines()
+        .filter(is_counted)
+        .count()
+}
+
+#[test]
+fn connections_between_three_nodes() {
+    for shards in SHARDS.into_iter().rev() {
+        let cluster = start_cluster(&[
+            ("num.shards", &shards.to_string()),
+            ("max.connections.per.ip", "50"),
+        ]);
+        // Every shard follows both other brokers.
+        let partitions = 3 * shards;
+        cluster.create_topic("keyed", partitions);
+        let mut missing = Vec::from_iter(0..partitions as usize);
+        reach_in_steps(POLL, "all partitions are replicated", SOON, || {
+            for broker in cluster.brokers() {
+                let errors = produce_to_all(
+                    &mut broker.connect(),
+                    "keyed",
+                    partitions,
+                    &batch(&[b"value"]),
+                );
+                missing.retain(|index| errors[*index] != 0);
+            }
+            missing.is_empty().then_some(())
+        });
+        let expected = 3 * 2 * shards.min(4) as usize;
+        println!("{shards} shards: {} connections", connections(&cluster));
+        reach_in_steps(
+            POLL,
+            "a leader has up to four fetchers of each follower",
+            SOON,
+            || (connections(&cluster) == expected).then_some(()),
+        );
+    }
+}
