@@ -37,8 +37,7 @@ impl Senders {
         }
         let sender = self.find(log, durability, now)?;
         // Pending bytes count as memory for requests.
-        let pool = pool();
-        let fits = pool.in_use_bytes() < pool.limit_bytes() / 2 && sender.reserve(bytes);
+        let fits = !pool().is_scarce() && sender.reserve(bytes);
         if !fits {
             sender.on_overflow();
         }

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use chiplog_tests::cluster::{Cluster, POLL};
+use chiplog_tests::journal_load::journal_files;
+use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::Node;
 use chiplog_tests::raw::batch;
 use chiplog_tests::state::{SOON, reach_in_steps};
@@ -79,6 +81,59 @@ fn threads_wake_ups_and_messages_of_a_node() {
         });
         assert!(other_threads <= 16, "{:?}", threads(&node).values());
         assert_eq!(messages, 2 * (shards - 1), "to each other shard and back");
+    }
+}
+
+/// The journal's writer begins with the first shard that is ready. All others share its next write, if they are ready by then.
+#[test]
+fn journals_and_syncs_of_a_node() {
+    const PARTITIONS: i32 = 64;
+    for shards in SHARDS {
+        let Some(mut disk) = LoopDisk::mount_of("ext4", 2 << 30) else {
+            return;
+        };
+        let directory = disk.log_directory();
+        let node = start_node(&[
+            ("num.shards", &shards.to_string()),
+            ("log.dirs", directory.to_str().unwrap()),
+            ("log.flush.interval.messages", "1"),
+        ]);
+        node.create_topic("keyed", PARTITIONS);
+        let (mut client, records) = (node.connect(), batch(&[b"value"]));
+        let mut produce = || {
+            assert_eq!(
+                produce_to_all(&mut client, "keyed", PARTITIONS, &records),
+                [0; PARTITIONS as usize]
+            )
+        };
+        let counts = || {
+            let page = MetricsPage::of(&node);
+            ["journal_entries", "journal_writes", "shard_messages"]
+                .map(|it| page.sum(&format!("chiplog_{it}_total"), &[]) as i32)
+        };
+        reach_in_steps(POLL, "all partitions use the journal", SOON, || {
+            (0..5).for_each(|_| produce());
+            (counts()[0] >= 2 * PARTITIONS).then_some(())
+        });
+
+        let before = counts();
+        std::thread::scope(|scope| {
+            let _frozen = disk.freeze();
+            scope.spawn(&mut produce);
+            reach_in_steps(POLL, "all shards have their batches", SOON, || {
+                (counts()[2] >= before[2] + shards - 1).then_some(())
+            });
+            // Every shard has ended a turn before the second of these.
+            _ = [counts(), counts()];
+        });
+        let after = counts();
+        let (entries, writes) = (after[0] - before[0], after[1] - before[1]);
+        let journals = journal_files(&directory).len();
+        println!(
+            "{shards} shards: {journals} journal, {writes} synced writes for {entries} partitions"
+        );
+        assert_eq!((journals, entries), (1, PARTITIONS));
+        assert!((1..=2).contains(&writes), "{writes} writes");
     }
 }
 
