@@ -209,6 +209,16 @@ if (process.argv[3] === "kraft") {
     await shows("Broker 3 is not responding");
   });
 
+  faultTest("a broker accepts no new connection", ["repair 3"], async () => {
+    await claimEnds("/", "Healthy", "refuse 3");
+    await shows("Broker 3 is not responding");
+  });
+
+  faultTest("another broker is cut off from ZooKeeper", ["repair quorum 4"], async () => {
+    await claimEnds("/", "Healthy", "cut quorum 4");
+    await shows("Broker 4 is cut off from ZooKeeper");
+  });
+
   faultTest("the link between a follower and its leader is cut", ["repair 2"], async () => {
     await claimEnds("/", "Healthy", "cut 3 2", "produce 2 orders");
     await shows("Broker 2 waits for a follower");

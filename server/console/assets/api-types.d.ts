@@ -47,6 +47,7 @@ interface HealthJson {
   failingTiered: string[];
   silentVoters: number[];
   silentObservers: number[];
+  withoutZooKeeper: number[];
   /** Without one of these the quorum would have no majority. */
   neededVoters: number[];
   /** Live brokers whose disks or partitions this user cannot check. */

@@ -29,6 +29,11 @@ export const BROKER_FAULTS = /** @type {const} */ ([
     phrase: "is cut off from the quorum",
   },
   {
+    list: "withoutZooKeeper",
+    label: "Cut off from ZooKeeper",
+    phrase: "is cut off from ZooKeeper",
+  },
+  {
     list: "failingLeaders",
     label: "Does not serve a partition",
     phrase: "does not serve a partition that it leads",

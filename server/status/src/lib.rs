@@ -35,6 +35,8 @@ pub use traffic::{NodeTrafficTotals, TopicTrafficTotals};
 
 /// What brokers know the console by, also in their logs and quotas.
 pub const CONSOLE_CLIENT_ID: &str = "chiplog-console";
+/// The error beside the results of its DescribeLogDirs without topics, from a broker that ZooKeeper does not respond to.
+pub const NO_ZOOKEEPER: protocol::error::ErrorCode = protocol::error::ErrorCode::BrokerNotAvailable;
 
 /// What other threads know of the node, from before its start until after its end. No method blocks unless it
 /// says so.

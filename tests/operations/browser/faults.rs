@@ -145,6 +145,7 @@ fn break_while_watching(cluster: &mut Cluster, mode: &str, disk: &Path) {
             .links(id(broker))
             .from_brokers
             .cut(cluster[id(from)].process_id()),
+        ["refuse", broker] => cluster.links(id(broker)).from_brokers.refuse_new(),
         ["repair", broker] => cluster.links(id(broker)).from_brokers.repair(),
         ["produce", leader, topic] => {
             let acks_of_leader = chiplog_tests::raw::produce(topic, 1, &batch(&[b"v"]));

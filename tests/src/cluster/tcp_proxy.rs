@@ -33,6 +33,8 @@ struct InterruptionRules {
     only: Option<u32>,
     /// Interrupted connections are closed.
     rejects: bool,
+    /// New connections are closed.
+    refuses_new: bool,
     /// A process, and the bytes at which it is to be interrupted.
     trigger: Option<(u32, Vec<u8>)>,
     /// The client's port of the connection that sent these bytes, until its response arrives.
@@ -96,6 +98,11 @@ impl TcpProxy {
         self.cuts.lock().rejects = true;
     }
 
+    /// Closes all new connections, and leaves the existing ones alone.
+    pub fn refuse_new(&self) {
+        self.cuts.lock().refuses_new = true;
+    }
+
     /// Calls `cause`, and waits until the process sends `bytes`. Its connections are interrupted right before them.
     pub fn cut_at(&self, process: u32, bytes: &[u8], cause: impl FnOnce()) {
         self.cuts.lock().trigger = Some((process, bytes.to_vec()));
@@ -109,7 +116,7 @@ impl TcpProxy {
     pub fn repair(&self) {
         let mut state = self.cuts.lock();
         state.processes.clear();
-        state.only = None;
+        (state.only, state.refuses_new) = (None, false);
         self.cuts.changed.notify_all();
     }
 
@@ -160,6 +167,9 @@ fn connect(
     target: u16,
     cuts: &Arc<ProxyInterruptions>,
 ) -> io::Result<()> {
+    if cuts.lock().refuses_new {
+        return Ok(());
+    }
     // First, since clients of a server that is down come often, and finding their process is slow.
     let server = TcpStream::connect((Ipv4Addr::LOCALHOST, target))?;
     let client_port = client.peer_addr()?.port();

@@ -61,6 +61,7 @@ pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Valu
         "lacksController": silence.is_none() && metadata.controller.is_none(),
         "down": down,
         "silent": brokers.silent,
+        "withoutZooKeeper": brokers.without_zookeeper,
         "offlineDirectory": brokers.with_offline_directory,
         "fullDisk": brokers.with_full_disk,
         "stalledDisk": brokers.with_stalled_disk,

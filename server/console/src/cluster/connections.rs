@@ -125,37 +125,49 @@ impl WebConsoleClusterAccessContext<'_> {
         request: &E,
     ) -> ClientResult<E::Response> {
         let address = self.address_of(broker)?;
-        match self.client.with_pool(&address, |pool| pool.failure.clone()) {
-            Some((_, error)) => Err(error),
-            None => self.send_despite_failure(broker, request),
+        let idle = self
+            .client
+            .with_pool(&address, |pool| match &pool.failure {
+                Some((_, error)) => Err(error.clone()),
+                None => {
+                    let own = pool.idle.iter().rposition(|it| it.browser == self.browser);
+                    Ok(own.map(|at| pool.idle.remove(at)))
+                }
+            })?;
+        match idle.map(|idle| self.exchange(&address, idle, request)) {
+            // The broker may have closed an idle connection, or may have been restarted.
+            Some(Err(ToolClientError::Connection { source, .. })) if is_closed(&source) => {
+                self.send_on_new_connection(broker, request)
+            }
+            Some(result) => self.note_result(broker, &address, result),
+            None => self.send_on_new_connection(broker, request),
         }
     }
 
-    /// Like [`Self::send`], also to a broker that has just failed. Its result decides whether others leave it out.
-    pub(super) fn send_despite_failure<E: ToolClientRequest>(
+    /// Like [`Self::send`], also to a broker that has just failed.
+    pub(super) fn send_on_new_connection<E: ToolClientRequest>(
         &self,
         broker: i32,
         request: &E,
     ) -> ClientResult<E::Response> {
         let address = self.address_of(broker)?;
-        let idle = self.client.with_pool(&address, |pool| {
-            let own = pool.idle.iter().rposition(|it| it.browser == self.browser);
-            own.map(|at| pool.idle.remove(at))
-        });
-        let on_new_connection = || self.exchange(&address, self.open(broker, &address)?, request);
-        let result = match idle.map(|idle| self.exchange(&address, idle, request)) {
-            // The broker may have closed an idle connection, or may have been restarted.
-            Some(Err(ToolClientError::Connection { source, .. })) if is_closed(&source) => {
-                on_new_connection()
-            }
-            Some(result) => result,
-            None => on_new_connection(),
-        };
+        let opened = self.open(broker, &address);
+        let result = opened.and_then(|it| self.exchange(&address, it, request));
+        self.note_result(broker, &address, result)
+    }
+
+    /// It decides whether other calls leave the broker out.
+    fn note_result<T>(
+        &self,
+        broker: i32,
+        address: &str,
+        result: ClientResult<T>,
+    ) -> ClientResult<T> {
         let error = result.as_ref().err();
         let error = error.filter(|it| it.is_connection_error() && broker != self.listener.node_id);
         let failure = error.map(|error| (Instant::now(), error.clone()));
         self.client
-            .with_pool(&address, |pool| pool.failure = failure);
+            .with_pool(address, |pool| pool.failure = failure);
         result
     }
 

@@ -1,7 +1,7 @@
 //! Asks each broker for something cheap, to see within seconds which ones do not respond.
 //!
 //! DescribeLogDirs reaches all shards and disks of a broker. A user who may not send it sends DescribeCluster, since
-//! brokers log each request that they deny.
+//! brokers log each request that they deny. Both go over a new connection, which a broker may refuse while it serves the old ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -11,7 +11,9 @@ use std::time::{Duration, Instant};
 use client::{ClientResult, ToolClientError};
 use controller::acls::AclOperation;
 use protocol::messages::describe_cluster::DescribeClusterRequest;
-use protocol::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
+use protocol::messages::describe_log_dirs::{
+    DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
+};
 
 use super::WebConsoleClusterAccessContext;
 use super::log_dirs::is_full;
@@ -31,6 +33,7 @@ pub struct RecentDenials(Mutex<BTreeMap<Option<IpAddr>, Instant>>);
 #[derive(Default)]
 pub struct ProbedBrokers {
     pub silent: BTreeSet<i32>,
+    pub without_zookeeper: BTreeSet<i32>,
     pub with_offline_directory: BTreeSet<i32>,
     pub with_full_disk: BTreeSet<i32>,
     pub with_stalled_disk: BTreeSet<i32>,
@@ -60,7 +63,10 @@ impl WebConsoleClusterAccessContext<'_> {
             for (broker, result) in results {
                 match result {
                     Ok((directories, faults)) => {
-                        probed.add_directories(broker, &directories);
+                        if directories.error_code == status::NO_ZOOKEEPER.code() {
+                            probed.without_zookeeper.insert(broker);
+                        }
+                        probed.add_directories(broker, &directories.results);
                         probed.add_leader(broker, faults);
                     }
                     Err(error) if error.is_connection_error() || error.is_unavailable() => {
@@ -103,17 +109,15 @@ impl WebConsoleClusterAccessContext<'_> {
         &self,
         broker: i32,
         may_describe: bool,
-    ) -> ClientResult<Vec<DescribeLogDirsResult<'static>>> {
+    ) -> ClientResult<DescribeLogDirsResponse<'static>> {
         if !may_describe {
-            self.send_despite_failure(broker, &DescribeClusterRequest::default())?;
-            return Ok(Vec::new());
+            self.send_on_new_connection(broker, &DescribeClusterRequest::default())?;
+            return Ok(DescribeLogDirsResponse::default());
         }
         let without_replicas = DescribeLogDirsRequest {
             topics: Some(Vec::new()),
         };
-        Ok(self
-            .send_despite_failure(broker, &without_replicas)?
-            .results)
+        self.send_on_new_connection(broker, &without_replicas)
     }
 }
 

@@ -5,11 +5,12 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use broker::request::{ApiRequest, RequestOutcome};
 use broker::request_fields::partition_key;
 use broker::shard::messaging::{Responder, ShardRequest};
-use broker::shard::{Shard, ShardId};
+use broker::shard::{METADATA_SHARD, Shard, ShardId};
 use controller::cordons;
 use node::TopicIdPartition;
 use node::directories::LogDirDescription;
@@ -84,9 +85,34 @@ impl ShardRequest for ReplicaSizesShardRequest {
     }
 }
 
+/// Asks the metadata shard whether ZooKeeper fails to respond.
+struct ZooKeeperSilenceShardRequest;
+
+impl ShardRequest for ZooKeeperSilenceShardRequest {
+    type Response = bool;
+
+    fn serve(self, shard: &Rc<Shard>, done: Responder<bool>) {
+        /// The console waits only a little longer for the whole response.
+        const SILENCE_MAX: Duration = Duration::from_secs(1);
+        let shard = shard.clone();
+        ring::spawn(async move {
+            done.put(
+                zk_mode::silence_of_zookeeper(&shard, SILENCE_MAX)
+                    .await
+                    .is_some(),
+            )
+        });
+    }
+}
+
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeLogDirsRequest::decode)?;
     let requested = requested(&shard, &body);
+    let is_console = request.client_id() == status::CONSOLE_CLIENT_ID;
+    // Its check of health names no topic. No other server sees within seconds that this broker has lost ZooKeeper.
+    let is_check = is_console && body.topics.as_ref().is_some_and(Vec::is_empty);
+    let silence =
+        is_check.then(|| shard.send_request(METADATA_SHARD, ZooKeeperSilenceShardRequest));
     let asked: Vec<_> = (0..shard.count())
         .map(|to| {
             let requested = requested.clone();
@@ -103,7 +129,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     }
     let (directories, config) = (shard.node.directories.clone(), shard.config.clone());
     // The console watches the disk of the metadata log too. Other clients would take it for a place for replicas.
-    let paths = match request.client_id() == status::CONSOLE_CLIENT_ID {
+    let paths = match is_console {
         true => config.directories_in_use().cloned().collect(),
         false => config.log_dirs.clone(),
     };
@@ -123,7 +149,17 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         }
         result
     });
+    let is_cut_off = match silence {
+        Some(silence) => silence.await,
+        None => false,
+    };
     let response = DescribeLogDirsResponse {
+        error_code: if is_cut_off {
+            status::NO_ZOOKEEPER
+        } else {
+            ErrorCode::None
+        }
+        .code(),
         results: results.collect(),
         ..Default::default()
     };
