@@ -4,7 +4,7 @@
 //! a second. A journal is never needed for a write: one that does not fit goes to its segment, as large ones do.
 //!
 //! - On a shard: `senders` chooses the journal, `append/route` decides for the log, and `sender` collects the entries of a turn.
-//! - Between the threads: `shared` has the queue of those entries, and `positions` says what fits.
+//! - Between the threads: `queue` has those entries, and `positions` says what fits.
 //! - On the journal's threads: `writer` writes all that is queued as one record (`format`). `passes` moves pending bytes
 //!   into the segments, so that the journal's space can be used again.
 //! - `attachment` ties an active segment to a journal, and has its pending bytes.
@@ -21,10 +21,10 @@ mod life;
 mod marks;
 pub(crate) mod passes;
 mod positions;
+pub(crate) mod queue;
 pub(crate) mod replay;
 pub(crate) mod sender;
 mod senders;
-pub(crate) mod shared;
 pub(crate) mod writer;
 
 pub use files::{DirectoryJournals, Setting, configure};

@@ -225,6 +225,22 @@ impl TcpStream {
         self.queued_bytes(libc::TIOCOUTQ)
     }
 
+    /// The time since the kernel last sent data to the peer.
+    pub fn since_last_send(&self) -> io::Result<Duration> {
+        // `tcp_info` up to `tcpi_last_data_sent`. The libraries of C differ in its later fields.
+        let mut info = [0_u32; 12];
+        let (socket, mut len) = (
+            self.descriptor().raw(),
+            size_of_val(&info) as libc::socklen_t,
+        );
+        let into = info.as_mut_ptr().cast();
+        // SAFETY: the kernel writes at most `len` bytes through the pointer during the call.
+        check(unsafe {
+            libc::getsockopt(socket, libc::IPPROTO_TCP, libc::TCP_INFO, into, &mut len)
+        })?;
+        Ok(Duration::from_millis(info[11].into()))
+    }
+
     fn queued_bytes(&self, request: libc::Ioctl) -> io::Result<usize> {
         let mut bytes: libc::c_int = 0;
         // SAFETY: both requests write an int through the pointer during the call.

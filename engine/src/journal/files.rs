@@ -3,7 +3,7 @@
 use super::format::{HEADER_BYTES, Header, JournalId, RELEASED};
 use super::life::Life;
 use super::marks::Marks;
-use super::shared::Journal;
+use super::queue::Journal;
 use super::writer::Writer;
 use super::{Durability, Limits};
 use crate::append::zeroes::ZEROES;

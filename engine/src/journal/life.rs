@@ -4,7 +4,7 @@
 //! One thread does that, and runs the passes that write. The writer has a second thread, and the passes that sync a third.
 
 use super::passes::Pace;
-use super::shared::Journal;
+use super::queue::Journal;
 use super::writer::Writer;
 use super::{Durability, Limits};
 use crate::append::write::LogWriteFailure;

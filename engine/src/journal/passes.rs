@@ -5,7 +5,7 @@
 //! So the disk has the same work at all times, and no write waits for a pass. Blocking.
 
 use super::attachment::Attachment;
-use super::shared::Journal;
+use super::queue::Journal;
 use super::{Durability, Limits};
 use crate::disk;
 use crate::disk::reserves::essential;

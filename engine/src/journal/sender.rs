@@ -6,7 +6,7 @@
 use super::Durability;
 use super::attachment::Attachment;
 use super::format::{ENTRY_HEADER_BYTES, Entry, HEADER_BYTES, PAGE_BYTES};
-use super::shared::{Added, Entries, Journal};
+use super::queue::{Added, Entries, Journal};
 use crate::append::copies::{CHUNK_BYTES, Copier, Kept};
 use crate::append::write::LogWriteFailure;
 use crate::append::write_buffers::NewBatches;

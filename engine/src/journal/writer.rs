@@ -4,7 +4,7 @@
 use super::Durability;
 use super::attachment::Batches;
 use super::format::{HEADER_BYTES, Header, PAGE_BYTES};
-use super::shared::{Entries, Journal};
+use super::queue::{Entries, Journal};
 use crate::append::write::LogWriteFailure;
 use crate::append::zeroes::ZEROES;
 use crate::disk;

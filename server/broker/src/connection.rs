@@ -50,7 +50,7 @@ use crate::handlers::{self, Pass, RequestOrdering};
 use crate::request::CloseReason;
 use crate::request::frame::FrameReader;
 use crate::request::response_queue::ResponseQueue;
-use crate::shard::memory_admission::LARGE_REQUEST_BYTES;
+use crate::shard::memory_admission::{Kind, LARGE_REQUEST_BYTES, PermitWatch};
 use crate::shard::{Shard, ShardId};
 use crate::transport::{Transport, TransportError};
 
@@ -76,6 +76,8 @@ pub struct ClientConnection {
     last_active: Cell<Instant>,
     partial: Cell<bool>,
     sending: Cell<bool>,
+    /// Those that its requests have got to exceed the limit of memory.
+    permits: RefCell<Vec<PermitWatch>>,
     /// When the stopping node has ended its direction.
     finished_sending: OnceCell<Instant>,
     reason: RefCell<Option<String>>,
@@ -152,6 +154,7 @@ impl ClientConnection {
             last_active: Cell::new(ring::timer::now()),
             partial: Cell::new(false),
             sending: Cell::new(false),
+            permits: RefCell::default(),
             finished_sending: OnceCell::new(),
             reason: RefCell::new(None),
             reader_state: Cell::new(None),
@@ -398,6 +401,7 @@ impl ClientConnection {
         }
         self.responses.wait_below(1).await;
         let permit = shard.admit(head.key, weight).await;
+        self.watch_permit(permit.exceeding.as_ref(), Kind::of(head.key));
         // Estimating the size took one pass over the frame, and decoding takes another.
         ring::yield_now().await;
         let admitted = Admission {

@@ -158,6 +158,11 @@ impl Transport {
         reader.partial_bytes() > 0 || self.tls.get().is_some_and(|tls| tls.has_input())
     }
 
+    /// Whether the client has taken no byte for this time.
+    pub fn has_sent_nothing_for(&self, time: std::time::Duration) -> bool {
+        self.socket.since_last_send().is_ok_and(|it| it >= time)
+    }
+
     /// Whether all bytes that have arrived at the socket were received.
     pub fn is_drained(&self) -> bool {
         self.socket.unreceived_bytes().is_ok_and(|bytes| bytes == 0)

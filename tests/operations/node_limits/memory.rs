@@ -170,6 +170,19 @@ fn consumers_that_do_not_read_leave_memory_for_producers() {
 mod long {
     use super::*;
 
+    /// The fetches of followers would wait behind it.
+    #[test]
+    fn a_fetch_that_exceeds_the_limit_does_not_wait_for_long() {
+        let node = start_node(&settings("2"));
+        node.create_topic("t", 1);
+        // The same partition again and again, for a frame that needs more than the node's memory.
+        let head = Body::new().i32(-1).i32(600_000).i32(1).i32(1 << 20).i8(0);
+        let add = |body: Body, _| body.i32(0).i64(0).i32(1 << 20);
+        let request = (0..200_000).fold(head.i32(1).string("t").i32(200_000), add);
+        assert!(node.connect().try_ask(FETCH, 4, &request).is_err());
+        node.wait_for_line(&["exceeds queued.max.request.bytes for too long"]);
+    }
+
     #[test]
     fn consumers_that_do_not_read_are_closed_when_memory_is_short() {
         let (node, _consumers) = start_with_consumers_that_do_not_read();

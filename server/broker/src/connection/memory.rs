@@ -10,11 +10,15 @@ use super::ClientConnection;
 use crate::request::frame::FrameReader;
 use crate::shard::Shard;
 use crate::shard::memory_admission::{
-    ExceedPermit, Kind, MEMORY_CHECK_INTERVAL, MemoryWait, Stage,
+    ExceedPermit, Kind, MEMORY_CHECK_INTERVAL, MemoryWait, PermitWatch, Stage,
 };
 
 /// Connections are not read while this number of messages waits for a full mailbox.
 const MESSAGE_BACKLOG_MAX: usize = 256;
+
+/// A complete request of up to this size keeps no permit, unless it is a Produce. Fetches and joins wait for seconds, and
+/// its connection receives nothing more while memory is lacking.
+const SMALL_FRAME_BYTES_MAX: usize = 64 << 10;
 
 /// What the request that a connection is receiving was granted.
 #[derive(Default)]
@@ -30,7 +34,8 @@ impl Grant {
     pub(super) fn end(&mut self, frame: Bytes) -> Bytes {
         self.kind = Kind::of_frame(&frame).unwrap_or_default();
         self.is_admitted = false;
-        match self.exceeding.take() {
+        let keeps_permit = self.kind == Kind::Produce || frame.len() > SMALL_FRAME_BYTES_MAX;
+        match self.exceeding.take().filter(|_| keeps_permit) {
             Some(permit) => permit.keep_with(frame),
             None => frame,
         }
@@ -49,6 +54,8 @@ impl ClientConnection {
             ring::timer::sleep(MEMORY_CHECK_INTERVAL).await;
         }
         if !self.transport.has_partial_frame(reader) {
+            // A TLS record may have had no part of a request.
+            (grant.exceeding, grant.is_admitted) = (None, false);
             return self.wait_between_requests(shard, grant.kind).await;
         }
         if grant.exceeding.is_some() || grant.is_admitted && reader.has_whole_buffer() {
@@ -57,7 +64,21 @@ impl ClientConnection {
         let kind = Kind::of_frame(reader.partial_frame()).unwrap_or(grant.kind);
         let admitted = shard.wait_for_memory(kind, Stage::Receive, reader.growth_bytes());
         (grant.exceeding, grant.is_admitted) = (admitted.await, true);
+        self.watch_permit(grant.exceeding.as_ref(), kind);
         reader.make_room();
+    }
+
+    /// See [`super::stalls`].
+    pub(super) fn watch_permit(&self, permit: Option<&ExceedPermit>, kind: Kind) {
+        if let Some(permit) = permit {
+            let mut permits = self.permits.borrow_mut();
+            permits.retain(PermitWatch::is_held);
+            permits.push(permit.watch(kind));
+        }
+    }
+
+    pub(super) fn has_permit(&self) -> bool {
+        self.permits.borrow().iter().any(PermitWatch::is_held)
     }
 
     async fn wait_between_requests(&self, shard: &Shard, last: Kind) {

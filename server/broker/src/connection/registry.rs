@@ -171,18 +171,19 @@ impl ConnectionRegistry {
         self.logins.close_late(now, idle_max);
         // Unsent responses also hold buffers of the store.
         let store = shard.node.remote.as_ref().map(|it| it.store.statistics());
-        let is_memory_short =
-            shard.admission.is_short() || store.is_some_and(|it| it.is_memory_awaited);
+        let is_memory_awaited =
+            shard.admission.is_awaited() || store.is_some_and(|it| it.is_memory_awaited);
         let mut due = (!self.logins.is_empty()).then_some(now);
         for RegisteredConnection { connection, .. } in self.all.borrow().values() {
             let idle_end = (idle_max.filter(|_| connection.is_idle()))
                 .and_then(|max| connection.silent_since().checked_add(max));
-            if let Some(reason) = connection.stall(now, is_memory_short) {
+            if let Some(reason) = connection.stall(now, is_memory_awaited) {
                 connection.close(reason);
             } else if idle_end.is_some_and(|end| now > end) {
                 connection.close("idle for longer than connections.max.idle.ms");
             }
-            let may_stall = connection.partial.get() || connection.is_sending();
+            let may_stall =
+                connection.partial.get() || connection.is_sending() || connection.has_permit();
             let own = may_stall.then_some(now).or(idle_end);
             due = due.into_iter().chain(own).min();
         }

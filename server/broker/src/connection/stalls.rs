@@ -4,6 +4,8 @@
 
 use std::time::{Duration, Instant};
 
+use ring::buffer::pool;
+
 use super::ClientConnection;
 
 /// How long an incomplete request may pause.
@@ -13,15 +15,21 @@ const RESPONSE_UNTAKEN_MAX: Duration = Duration::from_secs(30);
 
 impl ClientConnection {
     /// Why the connection is to be closed, if its client has stalled.
-    pub(super) fn stall(&self, now: Instant, is_memory_short: bool) -> Option<&'static str> {
+    pub(super) fn stall(&self, now: Instant, is_memory_awaited: bool) -> Option<&'static str> {
         if self.partial.get()
             && now > self.silent_since() + PARTIAL_REQUEST_IDLE_MAX
             && self.transport.is_drained()
         {
             return Some("the rest of a request did not arrive");
         }
-        let delays_others = is_memory_short && self.is_sending();
-        (delays_others && now > self.last_active() + RESPONSE_UNTAKEN_MAX)
+        if self.permits.borrow().iter().any(|it| it.is_overdue(now)) {
+            return Some("its request exceeds queued.max.request.bytes for too long");
+        }
+        // Without requests that wait, it is enough that the client reads at all.
+        let has_stopped =
+            || pool().is_scarce() && self.transport.has_sent_nothing_for(RESPONSE_UNTAKEN_MAX);
+        let is_late = self.is_sending() && now > self.last_active() + RESPONSE_UNTAKEN_MAX;
+        (is_late && (is_memory_awaited || has_stopped()))
             .then_some("the client does not receive its replies, and memory is short")
     }
 }

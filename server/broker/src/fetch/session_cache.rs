@@ -48,7 +48,10 @@ struct Room {
     /// Shards that add a session at the same moment may each take the last slot.
     slots_max: usize,
     of_node: Arc<SessionCount>,
+    /// This many it may have even while other shards have all slots, since it cannot evict their sessions.
+    own_slots: usize,
     /// Those of this shard.
+    sessions: usize,
     partitions: usize,
 }
 
@@ -170,11 +173,13 @@ impl SessionCache {
         let slots = shard.config.max_incremental_fetch_session_cache_slots;
         let count = i32::MAX / shard.count() as i32 - 1;
         let first = shard.id.0 as i32 * count + 1;
-        SessionCache::new(
+        let mut cache = SessionCache::new(
             slots,
             shard.node.fetch_sessions.clone(),
             first..first + count,
-        )
+        );
+        (cache.rooms.iter_mut()).for_each(|it| it.own_slots = slots / 2 / shard.count());
+        cache
     }
 
     fn new(slots_max: usize, counts: FetchSessionCounts, ids: Range<i32>) -> SessionCache {
@@ -183,6 +188,8 @@ impl SessionCache {
             rooms: counts.map(|of_node| Room {
                 slots_max,
                 of_node,
+                own_slots: 0,
+                sessions: 0,
                 partitions: 0,
             }),
             count: 0,
@@ -253,6 +260,7 @@ impl SessionCache {
         };
         let room = &mut self.rooms[usize::from(claim.is_follower)];
         room.of_node.sessions.fetch_add(1, Relaxed);
+        room.sessions += 1;
         room.resize(0, size);
         self.by_id.insert(claim.id, cached);
         claim.id
@@ -270,7 +278,7 @@ impl SessionCache {
         if !room.fits(size) {
             return false;
         }
-        if room.of_node.sessions.load(Relaxed) < room.slots_max {
+        if room.sessions < room.own_slots || room.of_node.sessions.load(Relaxed) < room.slots_max {
             return true;
         }
         let smaller = (self.by_id.iter())
@@ -299,6 +307,7 @@ impl SessionCache {
         if let Some(cached) = self.by_id.remove(&id) {
             let room = &mut self.rooms[usize::from(cached.claim.is_follower)];
             room.of_node.sessions.fetch_sub(1, Relaxed);
+            room.sessions -= 1;
             room.resize(cached.size, 0);
         }
     }
@@ -410,6 +419,8 @@ mod tests {
         assert_eq!(add(&mut two, CONSUMER, 1, now), 0);
         one.remove(1);
         assert_eq!(add(&mut two, CONSUMER, 1, now), 9);
+        two.rooms[0].own_slots = 2;
+        assert_eq!([(); 2].map(|()| add(&mut two, CONSUMER, 1, now)), [10, 0]);
     }
 
     #[test]

@@ -28,6 +28,8 @@ use crate::shard::{Shard, ShardId};
 
 /// How long a fetch waits for the owners' writes. Most take less, and then all partitions are fetched together.
 const OWNERS_WAIT_MAX: Duration = Duration::from_millis(2);
+/// The same without memory. The other partitions must not leave the ISR because of a slow disk or a long truncation.
+const OWNERS_WAIT_WITHOUT_MEMORY_MAX: Duration = Duration::from_secs(1);
 /// How long a new partition waits for the response to a fetch without it. An idle leader responds late, and
 /// producers may be waiting for this follower.
 const NEW_PARTITION_WAIT_MAX: Duration = Duration::from_millis(50);
@@ -212,17 +214,19 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Without memory it waits for as long as the writes take, since they free the earlier responses. A slow disk could
-    /// otherwise keep one for each partition.
+    /// Without memory it waits longer, since the writes free the earlier responses.
     async fn wait_for_owners(&self, shard: &Shard) {
-        let mut deadline = ring::timer::now() + OWNERS_WAIT_MAX;
+        let began = ring::timer::now();
+        let mut deadline = began + OWNERS_WAIT_MAX;
         while self.table.borrow().has_held() && self.requests.borrow().is_empty() {
             let left = deadline.saturating_duration_since(ring::timer::now());
             if ring::timer::timeout(left, self.changed.wait())
                 .await
                 .is_err()
             {
-                if shard.has_room(Kind::Other, 0) {
+                if shard.has_room(Kind::Other, 0)
+                    || deadline >= began + OWNERS_WAIT_WITHOUT_MEMORY_MAX
+                {
                     return;
                 }
                 deadline = ring::timer::now() + OWNERS_WAIT_MAX;

@@ -5,12 +5,13 @@
 //! follower's fetch or the check of a transaction, and so those never wait for it.
 //!
 //! If all memory belonged to waiting requests, none could go on. So for each kind and stage one request of the node at a
-//! time may exceed the limit. It keeps its [`ExceedPermit`] until its memory is free.
+//! time may exceed the limit. It keeps its [`ExceedPermit`] until its memory is free, and its connection is closed if that
+//! takes too long.
 //!
 //! Invariant: a request waits only for requests in its own or a later stage.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -53,12 +54,21 @@ struct Queue {
 }
 
 /// Allows one request to exceed the limit. It is released on drop, on any thread.
-pub struct ExceedPermit(Arc<AtomicBool>);
+pub struct ExceedPermit {
+    is_taken: Arc<AtomicBool>,
+    taken_at: Arc<Instant>,
+}
+
+/// Shows a connection whether one of its requests still has a permit.
+pub struct PermitWatch {
+    taken_at: Weak<Instant>,
+    kind: Kind,
+}
 
 /// The memory of one large request and its response, counted until this is dropped.
 pub struct MemoryPermit {
     pub charge: MemoryCharge,
-    _exceeding: Option<ExceedPermit>,
+    pub(crate) exceeding: Option<ExceedPermit>,
 }
 
 impl Kind {
@@ -119,7 +129,7 @@ impl Shard {
             .await;
         MemoryPermit {
             charge: MemoryCharge::new(bytes),
-            _exceeding: exceeding,
+            exceeding,
         }
     }
 }
@@ -132,9 +142,9 @@ impl MemoryQueues {
         }))
     }
 
-    /// Whether requests of any shard may have to wait, or be slower, for lack of memory.
-    pub fn is_short(&self) -> bool {
-        pool().is_scarce() || (self.0.iter()).any(|it| it.is_exceeding.load(Ordering::Relaxed))
+    /// Whether requests of any shard may be waiting for memory.
+    pub fn is_awaited(&self) -> bool {
+        (self.0.iter()).any(|it| it.is_exceeding.load(Ordering::Relaxed))
     }
 }
 
@@ -150,7 +160,10 @@ impl Queue {
             let is_exceeding = &self.is_exceeding;
             if !is_exceeding.load(Ordering::Relaxed) && !is_exceeding.swap(true, Ordering::Acquire)
             {
-                return Some(ExceedPermit(is_exceeding.clone()));
+                return Some(ExceedPermit {
+                    is_taken: is_exceeding.clone(),
+                    taken_at: Arc::new(ring::timer::now()),
+                });
             }
             wait.log_if_long();
             ring::timer::sleep(MEMORY_CHECK_INTERVAL).await;
@@ -159,7 +172,27 @@ impl Queue {
     }
 }
 
+impl PermitWatch {
+    pub fn is_held(&self) -> bool {
+        self.taken_at.strong_count() > 0
+    }
+
+    /// The fetches of followers may be waiting for the permit of other requests, and must come before these leave the ISR.
+    pub fn is_overdue(&self, now: Instant) -> bool {
+        let held_max = Duration::from_secs(match self.kind {
+            Kind::Produce => 30,
+            Kind::Other => 10,
+        });
+        (self.taken_at.upgrade()).is_some_and(|at| now > *at + held_max)
+    }
+}
+
 impl ExceedPermit {
+    pub fn watch(&self, kind: Kind) -> PermitWatch {
+        let taken_at = Arc::downgrade(&self.taken_at);
+        PermitWatch { taken_at, kind }
+    }
+
     /// The same bytes, whose last slice releases the permit.
     pub fn keep_with(self, frame: Bytes) -> Bytes {
         struct Exceeding {
@@ -180,7 +213,7 @@ impl ExceedPermit {
 
 impl Drop for ExceedPermit {
     fn drop(&mut self) {
-        self.0.store(false, Ordering::Release);
+        self.is_taken.store(false, Ordering::Release);
     }
 }
 

@@ -12,7 +12,7 @@ const REQUESTS_BYTES_MAX: usize = 2 << 30;
 /// The divisor of the available memory. Freed memory stays with the process for a while, and logs,
 /// groups and the page cache need the rest.
 const REQUESTS_SHARE: usize = 8;
-/// The limit for unused buffers is the one for requests divided by this.
+/// The limit for unused buffers is the default for requests divided by this, but at most half of their limit.
 const CACHED_SHARE: usize = 8;
 
 /// The control group hierarchies with memory limits, and the files that have the limits.
@@ -35,11 +35,11 @@ impl NodeMemoryLimits {
     /// except in tests.
     pub fn new(requests_bytes: Option<usize>, root: &Path) -> NodeMemoryLimits {
         let usable = usable_bytes(root).unwrap_or(usize::MAX);
-        let requests_bytes =
-            requests_bytes.unwrap_or(REQUESTS_BYTES_MAX.min(usable / REQUESTS_SHARE));
+        let default_bytes = REQUESTS_BYTES_MAX.min(usable / REQUESTS_SHARE);
+        let requests_bytes = requests_bytes.unwrap_or(default_bytes);
         NodeMemoryLimits {
             requests_bytes,
-            cached_bytes: requests_bytes.min(usable / REQUESTS_SHARE) / CACHED_SHARE,
+            cached_bytes: (default_bytes / CACHED_SHARE).min(requests_bytes / 2),
             exceeding: Default::default(),
         }
     }
