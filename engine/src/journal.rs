@@ -1,6 +1,6 @@
 //! The journal: one write, or one sync, for the small batches that all shards have for a log directory.
 //!
-//! A batch is acknowledged when the journal has it. It stays in memory as *pending*, and reaches its segment within about
+//! A batch counts as written when the journal has it. It stays in memory as *pending*, and reaches its segment within about
 //! a second. A journal is never needed for a write: one that does not fit goes to its segment, as large ones do.
 //!
 //! - On a shard: `senders` chooses the journal, `append/route` decides for the log, and `sender` collects the entries of a turn.
@@ -37,7 +37,7 @@ pub use senders::Senders;
 /// No record is larger, with its padding.
 const RECORD_BYTES_MAX: u64 = 2 << 20;
 
-/// What the entries of a journal survive. Each kind has its own journal, so that no log waits for the sync of another.
+/// What the entries of a journal survive. Each kind has its own journal, so that logs without syncs wait for none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
     /// The end of the process.

@@ -212,7 +212,12 @@ pub(crate) fn read(
     };
     let position = position_for_call(position)?;
     // SAFETY: the vector describes `into`, which is borrowed for writing through the call.
-    let read = unsafe { libc::preadv2(descriptor.raw(), &vector, 1, position, flags) };
+    let read = unsafe {
+        match flags {
+            0 => libc::pread(descriptor.raw(), vector.iov_base, vector.iov_len, position),
+            _ => libc::preadv2(descriptor.raw(), &vector, 1, position, flags),
+        }
+    };
     usize::try_from(read).map_err(|_| io::Error::last_os_error())
 }
 

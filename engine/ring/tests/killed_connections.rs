@@ -215,7 +215,7 @@ fn the_kernel_never_uses_released_memory() {
             polls += 1;
             assert!(polls < 1000, "the connection ends by itself eventually");
         }
-        assert!(polls > 10, "the future has only {polls} awaits");
+        assert!(polls > 3 * MESSAGES, "the future has only {polls} awaits");
     }
 }
 

@@ -1,8 +1,10 @@
-//! The work behind a journal's writes. A pass visits all attached segments, and has helper threads write or sync them.
-//! When it has ended, the records from before its start are no longer needed for that durability.
+//! The work behind a journal's writes. A *pass* visits all attached segments. Blocking.
 //!
-//! A pass is spread over a time or over a part of the journal, whichever is over first, and the next one follows at once.
-//! So the disk has the same work at all times, and no write waits for a pass. Blocking.
+//! Every journal has passes that write the pending batches to their segments. A synced journal also has passes that sync the
+//! segments. When a pass has made the segments as durable as the journal, the space of the records from before its start is free.
+//!
+//! While writes go on, a pass is spread over a time or over a part of the journal, whichever is over first, and the next one
+//! follows at once. So the disk's work is even, and no write waits for a pass.
 
 use super::attachment::Attachment;
 use super::queue::Journal;

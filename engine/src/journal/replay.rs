@@ -2,7 +2,8 @@
 //!
 //! Blocking, and before any log of the directory is opened; the usual recovery follows. It can be repeated from any
 //! step: segments are completed, losses are reported, and then the markers, the mark in `meta.properties` and the
-//! journals are removed.
+//! journals are removed. A journal with batches that no segment has got is kept, and the mark only changes to that of a
+//! directory without journals until all directories of the node are replayed.
 
 pub(crate) mod contents;
 mod found;

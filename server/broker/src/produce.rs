@@ -2,14 +2,15 @@
 //! KIP-467, KIP-516, KIP-890, KIP-951).
 //!
 //! The steps of a produce with acks=all:
-//! 1. [`Produces::begin`] lets `check` decide about the request and each partition. The request becomes a row of a slab.
-//! 2. Batches for another shard go there in its list of this turn. Those of this shard are appended at once.
+//! 1. [`Produces::begin`] lets `check` decide about the request and each partition. The request then waits in a table.
+//! 2. Batches for another shard go there in its list of this turn. Those of this shard take the next step at once.
 //! 3. `shard_requests/append_records` rejects a partition that this node does not lead with `min.insync.replicas` in sync.
 //! 4. `partition/append_as_leader` checks the batches and queues them in the log.
 //! 5. `partition/log_writer` writes all queues at the end of the turn, and wakes the followers' fetches.
 //! 6. The followers append the records and fetch again (`replica_fetcher` lists those steps).
 //! 7. With the last of these fetches `partition/advance_high_watermark` advances the high watermark.
-//! 8. `partition/pending_appends` puts the outcome into the row. With the last one `respond` writes the response.
+//! 8. `partition/pending_appends` returns the outcome to the request, from another shard in that one's list. With the last
+//!    outcome `respond` writes the response.
 //!
 //! A request needs no task, and a partition no allocation. Large requests and transactions are served `in_steps`.
 //!

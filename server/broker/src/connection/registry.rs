@@ -29,7 +29,8 @@ const SPARE_CLOSED_MAX: usize = 16;
 const CUT_OFF_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a connection must be idle to be closed in successive checks above `max.connections`. Later ones close any.
-const SURPLUS_IDLE_MS: [u64; 5] = [60_000, 10_000, 1000, 100, 10];
+/// The last value is repeated, since a shard that has slept begins its checks later than the others.
+const SURPLUS_IDLE_MS: [u64; 10] = [60_000, 10_000, 1000, 100, 10, 10, 10, 10, 10, 10];
 const LISTENER_CLOSED: &str = "its listener was closed";
 
 struct RegisteredConnection {
@@ -152,7 +153,7 @@ impl ConnectionRegistry {
     }
 
     /// Closes the connections that have to end now. Returns when one may be due next, unless the shard has other work
-    /// before, or [`must_close_some`] holds.
+    /// before, or [`must_close_some`] begins to hold.
     pub fn check(&self, shard: &Shard) -> Option<Instant> {
         let now = ring::timer::now();
         let due = self.close_stalled(shard, now);
@@ -163,7 +164,7 @@ impl ConnectionRegistry {
             self.close_all("the broker is cut off from its cluster");
         }
         self.close_spare(shard, now);
-        due
+        must_close_some(shard).then_some(now).or(due)
     }
 
     fn close_stalled(&self, shard: &Shard, now: Instant) -> Option<Instant> {

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | at once | a result is urgent, such as an error, or the node stops |
 //! | at once | the round has found `min.bytes` |
-//! | up to 3 ms later | it has, but more appends are expected for a follower (`replication/fetch_linger`) |
+//! | up to 3 ms later | it has found `min.bytes`, but more appends are expected for a follower (`replication/fetch_linger`) |
 //! | at the deadline | it has found less |
 //! | earlier or later | a partition needs the store, see [`Fetch::with_store`] |
 //!
@@ -16,11 +16,11 @@
 //! A watched part may keep a share of the missing bytes to itself, so that a large `min.bytes` costs no report for each append.
 //!
 //! Must not know: clocks, shards, partitions. The caller keeps the order of the messages to and from each part. Invariants:
-//! - While a fetch sleeps, each part is watched, so it misses no record.
+//! - While a fetch sleeps, each part is `Unchanged` or `Watched`, and so will report.
 //! - A response follows a round directly, and that round has read every part that had anything. So a sleeping fetch
 //!   needs to keep no records.
-//! - A response with less than `min.bytes` follows a round that has read all parts, since a report may be on its way. Only
-//!   an urgent one does not. So only a response that has records or an error can lack a record that was just committed.
+//! - A response with less than `min.bytes` follows a round that has read all parts, since a report may be on its way.
+//!   The exception is an urgent result. A response with enough bytes may leave a record of another part to the next fetch.
 
 #[cfg(test)]
 mod tests;

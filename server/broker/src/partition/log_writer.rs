@@ -3,7 +3,7 @@
 //! the small ones are entries for a journal, which all shards share (`engine/journal`).
 //!
 //! One task does that for the whole shard. Only a write with more steps than adding batches, such as a roll, gets a task
-//! of its own. Invariant: a partition is here only while its `Writer` is busy, and only once.
+//! of its own. Invariant: a partition is here only while its `task_states::Writer` is busy, and only once.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
