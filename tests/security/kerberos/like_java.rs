@@ -42,6 +42,7 @@ macro_rules! all_sites {
 
 mod with_chiplog {
     all_sites!(Chiplog);
+    tests_of_sites!(Chiplog: key_tab_only_in_the_variable);
 }
 
 mod long {
@@ -186,6 +187,15 @@ fn list_of_default_key_tabs() -> Site {
     site.variables
         .push(("KRB5_KTNAME", site.kdc.key_tab(ALICE)));
     site.with(&format!("default_keytab_name = /missing FILE:{file}"))
+}
+
+/// Kafka reads this variable only with the native library.
+fn key_tab_only_in_the_variable() -> Site {
+    let mut site = Site::new();
+    let file = site.kdc.key_tab(BROKER);
+    site.server = site.server.replace(&format!("keyTab=\"{file}\""), "");
+    site.variables.push(("KRB5_KTNAME", file));
+    site
 }
 
 /// The module only names the principal, by the cache.
