@@ -55,7 +55,7 @@ pub struct SharePartition {
     reading: TaskLock,
     /// The offsets of the last read that found no batch.
     empty: Cell<(Offset, Offset)>,
-    /// The offset of the last read that had to wait for the store, and what is told when the next may follow.
+    /// The offset of the last read that had to wait for the store, and what is notified when the next may follow.
     download: RefCell<Option<(Offset, Rc<Changes>)>>,
     in_flight: RefCell<ShardGaugeGuard>,
     /// Notified when the window has new dead letters.

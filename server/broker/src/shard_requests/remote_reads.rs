@@ -100,7 +100,7 @@ struct Key {
 
 struct Download {
     result: Result<Downloaded, StoreWait>,
-    /// They are told when the download ends, and when it is removed.
+    /// They are notified when the download ends, and when it is removed.
     readers: Vec<Weak<Changes>>,
     /// The woken fetches that have not read again. The last one removes the download.
     expected: usize,
@@ -109,7 +109,7 @@ struct Download {
 }
 
 impl RemoteReads {
-    /// Reads from an offset between the log start and the local start. After [`RemoteRead::Wait`], `reader` is told
+    /// Reads from an offset between the log start and the local start. After [`RemoteRead::Wait`], `reader` is notified
     /// when another read is due.
     pub fn read(
         shard: &Shard,

@@ -22,7 +22,7 @@ const RESPONSES_IN_CACHE: usize = 16;
 pub struct RemoteBudget {
     /// The bytes that they have, or wait for. Downloads for more than one response would be evicted before they are read.
     bytes: usize,
-    /// It is told when a download ends.
+    /// It is notified when a download ends.
     reader: Rc<Changes>,
 }
 
