@@ -118,7 +118,8 @@ pub(super) fn run_shards(
 ) -> Result<(), BrokerStartOrRunError> {
     let (ended, ends) = mpsc::channel();
     let (mut threads, buffers) = (Vec::new(), PoolGroup::new(setups.len()));
-    for setup in setups {
+    // The metadata shard reports the start, so it is the last one.
+    for setup in setups.into_iter().rev() {
         let (ended, cpus, monitor) = (ended.clone(), cpus.clone(), monitor.clone());
         let thread = thread::Builder::new()
             .name(format!("shard-{}", setup.id.0))

@@ -59,7 +59,7 @@ fn threads_wake_ups_and_messages_of_a_node() {
             ("replica.high.watermark.checkpoint.interval.ms", "600000"),
             ("log.cleaner.backoff.ms", "600000"),
         ]);
-        let other_threads = threads(&node).len() - shards as usize;
+        let other_threads = threads(&node).len().saturating_sub(shards as usize);
 
         node.create_topic("keyed", shards);
         let (mut client, records) = (node.connect(), batch(&[b"value"]));
