@@ -44,7 +44,7 @@ impl Fetches {
     ) {
         let (number, mut waits) = (session.number, self.waits.borrow_mut());
         let wait = waits.entry(number).or_default();
-        session.begin_fetch(&params.read, |part| wait.on_named(part));
+        session.begin_fetch(&params.read, wait);
         let store_wait = (shard.borrow_live().tiering.as_ref()).map(|it| it.fetch_wait_max);
         wait.begin(Demand {
             min_bytes: params.min_bytes,

@@ -17,7 +17,7 @@ use slab::Slab;
 use super::authorization::denial_of;
 use super::session_part::{ReadLists, ReadResponse, Wanted};
 use super::session_topic::{Topic, TopicName};
-use super::wait::Found;
+use super::wait::{Found, Wait};
 use super::{Fetches, Row};
 use crate::authorizer::RequestAuthorizer;
 use crate::shard::{Shard, ShardId};
@@ -72,6 +72,11 @@ pub struct Part {
     slots: Slab<Rc<TopicCounters>>,
     /// For its next read.
     pub lists: ReadLists,
+    /// How many of those names are of earlier requests, and can wait for that read.
+    deferred: usize,
+    /// The entries for which its last read had anything, each as a client names it that has got all of that.
+    /// `None` if another read is needed anyway.
+    continuation: Vec<(u32, Option<PartitionToFetch>)>,
 }
 
 impl Session {
@@ -222,11 +227,7 @@ impl Session {
         let (part, slot) = *entry.slot.get_or_insert_with(|| {
             let known = self.parts.iter().position(|it| it.owner == owner);
             let part = known.unwrap_or(self.parts.len());
-            self.parts.extend(known.is_none().then(|| Part {
-                owner,
-                slots: Slab::new(),
-                lists: ReadLists::default(),
-            }));
+            self.parts.extend(known.is_none().then(|| Part::new(owner)));
             let route = self.topics[topic].route.as_ref();
             let counters = route.expect("it has the partition").counters.clone();
             self.counter.add_partition(&counters);
@@ -249,15 +250,22 @@ impl Session {
         }
     }
 
-    /// Counts a fetch, and calls `on_named` with each part for which it changes anything, in their order.
-    pub fn begin_fetch(&mut self, params: &ReadParams, mut on_named: impl FnMut(usize)) {
+    /// Counts a fetch, and reports to `wait` what it changes for each part.
+    pub fn begin_fetch(&mut self, params: &ReadParams, wait: &mut Wait) {
         let has_new_params = self.params.replace(params.clone()).as_ref() != Some(params);
         let mut partitions = 0;
-        for (index, part) in self.parts.iter().enumerate() {
+        for (index, part) in self.parts.iter_mut().enumerate() {
             partitions += part.slots.len();
-            if has_new_params || !part.lists.named.is_empty() {
-                on_named(index);
+            let named = part.lists.named.len() - part.deferred;
+            // A follower's new offsets commit records, so they cannot wait.
+            let may_wait = !has_new_params && params.follower.is_none();
+            if may_wait && named > 0 && part.only_continues(named, &self.entries) {
+                part.deferred += named;
+                wait.on_taken(index);
+            } else if has_new_params || named > 0 {
+                wait.on_named(index);
             }
+            part.continuation.clear();
         }
         self.counter.on_fetch(partitions);
     }
@@ -272,12 +280,14 @@ impl Session {
 
     /// Takes the results of a part.
     pub fn add_reads(&mut self, mut response: ReadResponse) -> Found {
-        let mut found = Found::default();
+        let (mut found, index) = (Found::default(), response.part.index);
+        self.parts[index].continuation.clear();
         for (key, result) in response.lists.results.drain(..) {
             found.add(self.found_in(key, &result));
+            self.parts[index].add_read(key, self.entries[key as usize].wanted, &result);
             self.add_read(key, result);
         }
-        self.parts[response.part.index].lists = response.lists;
+        (self.parts[index].lists, self.parts[index].deferred) = (response.lists, 0);
         found
     }
 
@@ -361,7 +371,39 @@ impl Session {
         for part in &mut self.parts {
             part.lists.named.shrink_to(room);
             part.lists.results.shrink_to(room);
+            part.continuation.shrink_to(room);
         }
+    }
+}
+
+impl Part {
+    fn new(owner: ShardId) -> Part {
+        Part {
+            owner,
+            slots: Slab::new(),
+            lists: ReadLists::default(),
+            deferred: 0,
+            continuation: Vec::new(),
+        }
+    }
+
+    fn add_read(&mut self, key: u32, wanted: PartitionToFetch, read: &LogReadResult) {
+        if !read.is_at_end(wanted.fetch_offset) {
+            let next = PartitionToFetch {
+                fetch_offset: read.upper_bound,
+                ..wanted
+            };
+            let has_records = read.slice.is_some() && !read.is_urgent();
+            self.continuation.push((key, has_records.then_some(next)));
+        }
+    }
+
+    /// Whether a request that has `named` partitions of this part continues at the ends of its last read, and does no more.
+    fn only_continues(&self, named: usize, entries: &Slab<Entry>) -> bool {
+        let continues = |(key, next): &(u32, Option<PartitionToFetch>)| {
+            (entries.get(*key as usize)).is_some_and(|it| Some(it.wanted) == *next)
+        };
+        named == self.continuation.len() && self.continuation.iter().all(continues)
     }
 }
 
@@ -414,11 +456,7 @@ mod tests {
     fn an_idle_session_gives_back_the_memory_of_its_busiest_fetch() {
         let mut session = Session::new(Weak::new(), 0, 0);
         session.reads.reserve(10_000);
-        session.parts.push(Part {
-            owner: ShardId(0),
-            slots: Slab::new(),
-            lists: ReadLists::default(),
-        });
+        session.parts.push(Part::new(ShardId(0)));
         session.parts[0].lists.named.reserve(10_000);
         let room = |it: &Session| [it.reads.capacity(), it.parts[0].lists.named.capacity()];
         session.clear_reads(5_000);

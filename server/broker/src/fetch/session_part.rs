@@ -100,8 +100,8 @@ impl Fetches {
         if is_settled {
             // The results have what the read itself has changed, such as a high watermark.
             part.changes.take_news();
-            part.changes.watch(Watch::AnyChange);
         }
+        let changes = part.changes.clone();
         drop(parts);
         let mut response = ReadResponse {
             part: request.part,
@@ -110,6 +110,7 @@ impl Fetches {
             lists: request.lists,
         };
         if cold.is_empty() {
+            changes.watch(Watch::AnyChange);
             return self.send(shard, response.part.shard, Row::Results(response));
         }
         let (this, shard) = (self.clone(), shard.clone());
@@ -117,6 +118,7 @@ impl Fetches {
             for (at, cold) in cold {
                 cold.run(&mut response.lists.results[at].1).await;
             }
+            changes.watch(Watch::AnyChange);
             this.send(&shard, response.part.shard, Row::Results(response));
         });
     }
@@ -271,9 +273,7 @@ fn is_settled(
     result: &LogReadResult,
 ) -> bool {
     let is_in_sync = |id| partition.leader().is_ok_and(|it| it.isr().contains(&id));
-    let is_empty = result.slice.is_none() && result.store_wait.is_none() && !result.is_urgent();
-    is_empty
-        && requested.fetch_offset == result.upper_bound
+    result.is_at_end(requested.fetch_offset)
         && params.follower.is_none_or(|it| is_in_sync(it.broker))
 }
 

@@ -1,8 +1,8 @@
 //! Decides when a fetch reads, waits and responds, for consumers, followers and share groups alike.
 //!
 //! The partitions of a session are divided into *parts*, one for each shard that owns some. A fetch reads in *rounds*, and
-//! a round reads the parts that have changed. A part that has nothing for the client is then watched: it reports its next
-//! change once, also if the fetch has ended by then. Until that report it costs later fetches nothing.
+//! a round reads the parts that have changed. After a read, a part reports its next change once, also if the fetch has ended
+//! by then. Until that report it costs later fetches nothing, if it had no records or a consumer has taken them all.
 //!
 //! | The fetch responds after a round | if |
 //! |---|---|
@@ -32,6 +32,9 @@ use replication::fetch_linger::FetchLinger;
 use crate::partition::changes::{News, UNKNOWN_BYTES};
 use crate::shard_requests::remote_reads::ERROR_DELAY;
 
+/// On the shards without appends too, a leader has to know that its follower fetches, and the follower the high watermarks.
+const FOLLOWER_READS_ALL_INTERVAL: Duration = Duration::from_millis(100);
+
 /// The state of one session, which has one fetch at a time.
 #[derive(Default)]
 pub struct Wait {
@@ -40,6 +43,8 @@ pub struct Wait {
     linger: FetchLinger,
     /// The appends since the last response.
     appends: u32,
+    /// When a follower's fetch last began with a round of all parts.
+    began_with_all_at: Option<Instant>,
 }
 
 /// What a request waits for.
@@ -47,7 +52,6 @@ pub struct Wait {
 pub struct Demand {
     pub min_bytes: u64,
     pub deadline: Instant,
-    /// Its first round reads all parts, since each leader has to know that its follower still fetches.
     pub is_follower: bool,
     /// It has an urgent result that no part has to read, or no partition to wait for.
     pub is_urgent: bool,
@@ -73,7 +77,7 @@ pub struct Found {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PartRead {
     pub found: Found,
-    /// Another read would return nothing new, and the part reports when that changes.
+    /// Another read would return nothing new.
     pub is_settled: bool,
     /// The appends that the part has not reported.
     pub appends: u32,
@@ -82,7 +86,7 @@ pub struct PartRead {
 /// A message for the part with this index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// Read, and report nothing before the result.
+    /// Read, report nothing before the result, and then report any change once.
     Read(usize),
     /// Report once when more than this many bytes were neither read nor reported.
     Watch(usize, u64),
@@ -142,6 +146,16 @@ impl Wait {
         }
     }
 
+    /// The next request only continues after all that a part had in the last response.
+    pub fn on_taken(&mut self, part: usize) {
+        assert!(self.fetch.is_none(), "a session changes between fetches");
+        match self.parts[part] {
+            Part::Watched(0) => self.parts[part] = Part::Unchanged,
+            Part::Changed => {}
+            other => panic!("part {part} was in the last round, but is {other:?}"),
+        }
+    }
+
     /// Begins a fetch. The caller calls [`Wait::next`] after this and after each later event, until the fetch ends.
     pub fn begin(&mut self, demand: Demand) {
         let former = self.fetch.replace(Fetch {
@@ -169,7 +183,7 @@ impl Wait {
         self.appends = self.appends.saturating_add(read.appends);
         self.parts[part] = match read.is_settled {
             true => Part::Unchanged,
-            false => Part::Changed,
+            false => Part::Watched(0),
         };
     }
 
@@ -231,7 +245,14 @@ impl Wait {
                 return self.sleep(until, free, &mut send);
             }
             let is_last = now >= fetch.demand.deadline || is_due && !has_enough;
-            let reads_all = is_last || fetch.phase == Phase::New && fetch.demand.is_follower;
+            let is_recent = |at| now < at + FOLLOWER_READS_ALL_INTERVAL;
+            let mut reads_all = is_last;
+            if fetch.phase == Phase::New
+                && fetch.demand.is_follower
+                && !self.began_with_all_at.is_some_and(is_recent)
+            {
+                (reads_all, self.began_with_all_at) = (true, Some(now));
+            }
             let mut missing = 0;
             for (index, part) in self.parts.iter_mut().enumerate() {
                 if reads_all || *part != Part::Unchanged {

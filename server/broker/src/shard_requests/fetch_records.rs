@@ -55,7 +55,7 @@ pub enum ReadAttempt {
 }
 
 /// One partition of a fetch.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartitionToFetch {
     pub key: TopicIdPartition,
     /// The first offset to return.

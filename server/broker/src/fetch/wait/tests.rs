@@ -41,6 +41,8 @@ struct ModelPart {
     /// Its bytes when the fetch began, and in the results of the present round.
     at_begin: u64,
     in_round: u64,
+    /// The last response had all its records.
+    is_taken: bool,
     /// Nothing has happened to it since a read that found nothing.
     is_idle: bool,
 }
@@ -69,6 +71,7 @@ impl ModelPart {
             messages: VecDeque::new(),
             at_begin: 0,
             in_round: 0,
+            is_taken: false,
             is_idle: false,
         }
     }
@@ -100,9 +103,7 @@ impl ModelPart {
                     is_settled: self.is_idle,
                     appends: self.changes.end_watch().appends,
                 }));
-                if self.is_idle {
-                    self.changes.watch(Watch::AnyChange);
-                }
+                self.changes.watch(Watch::AnyChange);
             }
             None => return false,
         }
@@ -119,9 +120,12 @@ impl Model {
         demand.is_follower = self.is_follower;
         for (index, part) in self.parts.iter_mut().enumerate() {
             part.at_begin = part.bytes;
+            let is_taken = std::mem::take(&mut part.is_taken) && !self.is_follower;
             if index == self.wait.parts.len() || rng.one_in(10) {
                 self.wait.on_named(index);
                 part.is_idle = false;
+            } else if is_taken {
+                self.wait.on_taken(index);
             }
         }
         self.wait.begin(demand);
@@ -179,6 +183,7 @@ impl Model {
         }
         self.responses[usize::from(is_short)] += 1;
         for part in &mut self.parts {
+            part.is_taken = part.in_round > 0 && !part.has_error && !self.has_read_error;
             part.bytes -= std::mem::take(&mut part.in_round);
             part.has_error &= !self.has_read_error;
         }
@@ -331,6 +336,38 @@ fn a_fetch_waits_for_the_store_only_without_records_or_for_a_repeated_download()
     for max_wait_ms in [0, 900] {
         let delay = ERROR_DELAY.as_millis();
         assert_eq!(response_with(max_wait_ms, failed), (delay, false));
+    }
+}
+
+#[test]
+fn a_part_without_news_is_read_only_for_a_followers_sign_of_life() {
+    for (is_follower, after_ms, is_read) in
+        [(false, 900, false), (true, 99, false), (true, 100, true)]
+    {
+        let (mut wait, began) = (Wait::default(), Instant::now());
+        let demand = Demand {
+            is_follower,
+            ..demand(1, began + ms(5000))
+        };
+        let (mut with_records, mut settled) = (PartRead::default(), PartRead::default());
+        (with_records.found.bytes, settled.is_settled) = (1, true);
+        (0..2).for_each(|part| wait.on_named(part));
+        wait.begin(demand);
+        wait.next(began, |_| {});
+        wait.on_read(0, with_records);
+        wait.on_read(1, settled);
+        assert!(matches!(wait.next(began, |_| {}), Step::Respond { .. }));
+
+        if !is_follower {
+            wait.on_taken(0);
+        }
+        wait.begin(demand);
+        let mut orders = Vec::new();
+        wait.next(began + ms(after_ms), |it| orders.push(it));
+        let expected = [(0, is_follower), (1, is_read)]
+            .into_iter()
+            .filter(|it| it.1);
+        assert_eq!(orders, Vec::from_iter(expected.map(|it| Order::Read(it.0))));
     }
 }
 

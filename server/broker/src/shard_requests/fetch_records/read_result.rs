@@ -75,6 +75,12 @@ impl LogReadResult {
         self.slice.as_ref().map_or(0, |slice| slice.len() as usize)
     }
 
+    /// Whether a client that has read from `offset` has to wait for further records, and for nothing else.
+    pub fn is_at_end(&self, offset: Offset) -> bool {
+        let is_empty = self.slice.is_none() && self.store_wait.is_none() && !self.is_urgent();
+        is_empty && offset == self.upper_bound
+    }
+
     /// Whether the result is returned at once, without waiting for `max.wait.ms`.
     pub fn is_urgent(&self) -> bool {
         let is_sent_on = self.nearer_replica.is_some();
