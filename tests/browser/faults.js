@@ -177,6 +177,7 @@ if (process.argv[3] === "kraft") {
   browserTest("the only broker that may be the controller stops", async () => {
     await claimEnds("/brokers/1", "Safe to stop", "stop 2");
     await staysAway("Safe to stop");
+    await shows("There is no controller");
   });
 
   browserTest("ZooKeeper is killed", async () => {
@@ -188,6 +189,16 @@ if (process.argv[3] === "kraft") {
     await claimEnds("/", "Healthy", "fill");
     await page.getByRole("link", { name: "has a full disk" }).first().click();
     await shows("Disk full", /disk\/data Full/);
+  });
+} else if (process.argv[3] === "full-controller") {
+  browserTest("the disk of a controller is full", async () => {
+    await claimEnds("/", "Healthy", "fill");
+    await open("/brokers", "Voter 101 has a full disk", "Disk full");
+  });
+} else if (process.argv[3] === "zookeeper-disk") {
+  faultTest("the disk of an idle ZooKeeper hangs", ["thaw"], async () => {
+    await claimEnds("/", "Healthy", "freeze");
+    await shows("ZooKeeper is lost");
   });
 } else if (process.argv[3] === "disk") {
   faultTest("a disk hangs", ["thaw"], async () => {

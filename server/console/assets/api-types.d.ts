@@ -46,6 +46,9 @@ interface HealthJson {
   /** Topics with an error of tiered storage on this node. */
   failingTiered: string[];
   silentVoters: number[];
+  /** Voters that are no brokers: those with a full disk, and those that have not described theirs. */
+  fullVoters: number[];
+  uncheckedVoters: number[];
   silentObservers: number[];
   withoutZooKeeper: number[];
   /** Without one of these the quorum would have no majority. */

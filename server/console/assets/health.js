@@ -97,11 +97,12 @@ export function isSettling() {
 
 /** What the node could not check for this user, if there is anything. */
 export function uncheckedText() {
-  const { unchecked = [], isQuorumUnchecked } = health().faults ?? {};
+  const { unchecked = [], uncheckedVoters = [], isQuorumUnchecked } = health().faults ?? {};
   const sentences = [
     unchecked.length > 0 &&
       `The disks of ${unchecked.length > 1 ? "brokers" : "broker"} ${unchecked.join(", ")} are not checked. ` +
         "That needs Describe on the cluster, and this console’s listener on each broker.",
+    ...uncheckedVoters.map((id) => `Voter ${id} has not described its disk to this node.`),
     isQuorumUnchecked && "The voters are not checked, since this node may not describe the quorum.",
   ];
   return sentences.filter(Boolean).join(" ");

@@ -1,6 +1,7 @@
 //! The APIs of a KRaft controller's listener: those with handlers of their own, and those whose handlers a broker has too.
 
 mod brokers;
+mod disk;
 mod quorum;
 mod voters;
 
@@ -42,6 +43,7 @@ pub fn own_api(key: ApiKey) -> Option<ApiRow> {
         }
         ApiKey::DescribeQuorum => api!(quorum::describe_quorum, Cluster(Describe, describe_quorum)),
         ApiKey::DescribeCluster => api!(quorum::describe_cluster, Resources),
+        ApiKey::DescribeLogDirs => api!(disk::describe, Cluster(Describe, describe_log_dirs)),
         ApiKey::AddRaftVoter => api!(voters::add, Cluster(Alter, add_raft_voter)),
         ApiKey::RemoveRaftVoter => api!(voters::remove, Cluster(Alter, remove_raft_voter)),
         ApiKey::BrokerRegistration => api!(

@@ -1,7 +1,9 @@
 //! The response of ZooKeeper or of the quorum's leader to a request that only asks whether it is available.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use protocol::messages::describe_log_dirs::DescribeLogDirsResult;
 use protocol::messages::describe_quorum::ReplicaState;
 
 /// Whether the node's metadata still follows the cluster.
@@ -20,4 +22,6 @@ pub struct QuorumReplicas {
     pub voters: Vec<ReplicaState>,
     /// The other nodes that have fetched from this leader.
     pub observers: Vec<ReplicaState>,
+    /// The directories of the voters that are no brokers; `None` without a response. Kafka's controllers list none.
+    pub controller_disks: BTreeMap<i32, Option<Vec<DescribeLogDirsResult<'static>>>>,
 }

@@ -84,12 +84,35 @@ pub fn is_disconnected(shard: &Shard) -> bool {
     client_statistics(shard).is_some_and(|(_, away_for)| !away_for.is_zero())
 }
 
-/// Sends a request that ZooKeeper's leader must confirm. If that fails or takes longer than `timeout`, returns how
-/// long the session has had no connection. `None` on other shards than the metadata shard, and on a standalone node.
-pub async fn silence_of_zookeeper(shard: &Shard, timeout: Duration) -> Option<Duration> {
+/// A request that ZooKeeper's leader must confirm, and that changes no znode.
+#[derive(Clone, Copy)]
+pub enum Probe {
+    Sync,
+    /// A transaction, which also needs ZooKeeper's disks.
+    Write,
+}
+
+/// If the probe fails or takes longer than `timeout`, returns how long the session has had no connection. `None` on
+/// other shards than the metadata shard, and on a standalone node.
+pub async fn silence_of_zookeeper(
+    shard: &Shard,
+    probe: Probe,
+    timeout: Duration,
+) -> Option<Duration> {
+    const ANY_VERSION: i32 = -1;
     let session = &ZkModeBrokerComponents::of(shard)?.session;
-    let synced = session.sync(&::controller::zookeeper::ZnodePath::Brokers);
-    let has_responded = matches!(ring::timer::timeout(timeout, synced).await, Ok(Ok(())));
+    let znode = ::controller::zookeeper::ZnodePath::Brokers;
+    let response = async {
+        match probe {
+            Probe::Sync => session.sync(&znode).await,
+            Probe::Write => {
+                let check = zookeeper::ZkWriteOp::Check(znode, ANY_VERSION);
+                session.write(vec![check]).await.map(drop)
+            }
+        }
+    };
+    let response = ring::timer::timeout(timeout, response).await;
+    let has_responded = response.is_ok_and(|it| it.err().is_none_or(|it| it.rejected().is_some()));
     (!has_responded).then(|| session.away_for())
 }
 

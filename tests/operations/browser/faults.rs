@@ -10,6 +10,7 @@ use chiplog_tests::cluster::{
     Network,
 };
 use chiplog_tests::loop_disk::LoopDisk;
+use chiplog_tests::zookeeper::ZooKeeper;
 use rustix::process::Signal;
 
 use super::changes::join;
@@ -117,6 +118,51 @@ fn no_page_claims_the_health_of_a_disk_that_hangs() {
             let records = chiplog_tests::raw::produce("orders", 1, &batch(&[b"v"]));
             client.send(PRODUCE, 7, &records).expect("the node runs");
         }
+        _ => drop(frozen.take()),
+    });
+}
+
+#[test]
+fn no_page_claims_the_health_of_a_full_disk_of_a_controller() {
+    let Some(disk) = LoopDisk::mount() else {
+        return;
+    };
+    let directory = disk.log_directory();
+    let cluster = Cluster::start(ClusterOptions {
+        brokers: Chiplog.with_ids([1]),
+        metadata: MetadataService::Kraft(KraftQuorumOptions {
+            controllers: 1,
+            properties: format!("metadata.log.dir={}\n", directory.display()),
+            ..KraftQuorumOptions::three_of_chiplog(KraftRoles::Separate, KraftVoterSource::Static)
+        }),
+        adapt: &|_, setup| with_http_port(setup),
+        ..ClusterOptions::default()
+    });
+    let (url, mut ballasts) = (HttpTestClient::of(&cluster[1]).url("/"), Vec::new());
+    run_script_with_steps(&url, "faults.js", &["full-controller"], |_| {
+        ballasts.push(Ballast::fill(&cluster.quorum()[101], &directory));
+    });
+}
+
+#[test]
+fn no_page_claims_the_health_of_a_zookeeper_whose_disk_hangs() {
+    let Some(mut disk) = LoopDisk::mount() else {
+        return;
+    };
+    let settings = format!(
+        "dataLogDir={}\npreAllocSize=1024\n",
+        disk.log_directory().display()
+    );
+    let cluster = Cluster::start(ClusterOptions {
+        brokers: Chiplog.with_ids([1]),
+        metadata: MetadataService::ZooKeeper(ZooKeeper::start_with(&settings, "")),
+        adapt: &|_, setup| with_http_port(setup),
+        ..ClusterOptions::default()
+    });
+    let url = HttpTestClient::of(&cluster[1]).url("/");
+    let (mut unfrozen, mut frozen) = (Some(&mut disk), None);
+    run_script_with_steps(&url, "faults.js", &["zookeeper-disk"], |step| match *step {
+        ["freeze"] => frozen = unfrozen.take().map(LoopDisk::freeze),
         _ => drop(frozen.take()),
     });
 }

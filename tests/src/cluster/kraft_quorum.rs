@@ -453,7 +453,9 @@ impl KraftQuorum {
 }
 
 fn stored_epoch_and_leader(node: &Node) -> Option<(i32, i32)> {
-    let file = node.log_directory().join(METADATA_LOG).join("quorum-state");
+    let own = node.setting("metadata.log.dir").map(PathBuf::from).filter(|it| it.exists());
+    let directory = own.unwrap_or_else(|| node.log_directory());
+    let file = directory.join(METADATA_LOG).join("quorum-state");
     let json = fs::read_to_string(file).ok()?;
     let number = |field: &str| {
         let (_, rest) = json.split_once(&format!("\"{field}\":"))?;

@@ -33,6 +33,7 @@ export function overviewPage() {
       badges: problems(cluster).length + faultLines().length === 0 && badge("Healthy", "good"),
       note: [
         MODE_NAMES[cluster.mode],
+        cluster.mode !== "standalone" && `, as node ${cluster.nodeId} sees it`,
         cluster.clusterId && [" · ", h("code", {}, cluster.clusterId)],
       ],
     }),

@@ -67,10 +67,11 @@ function replicaTable({ leaderId, voters, observers }) {
 
 /** @param {QuorumReplicaJson} replica */
 function replicaHealth({ id, sinceFetchMs, sinceCaughtUpMs }) {
-  const { silentVoters = [], silentObservers = [] } = health().faults ?? {};
+  const { silentVoters = [], silentObservers = [], fullVoters = [] } = health().faults ?? {};
   const isSilent = [...silentVoters, ...silentObservers].includes(id);
   if (isSilent || sinceFetchMs === null || sinceFetchMs > FETCH_SILENCE_MS)
     return status("Not fetching", "bad");
+  if (fullVoters.includes(id)) return status("Disk full", "bad");
   return sinceCaughtUpMs === null || sinceCaughtUpMs > BEHIND_MS
     ? status("Behind", "warn")
     : (faultStatus([id]) ?? status("Caught up", "good"));

@@ -46,6 +46,7 @@ export function faultLines() {
     ...ofBrokers,
     ...(faults.failingTiered.length > 0 ? [tieringLine(faults.failingTiered)] : []),
     ...faults.silentVoters.map((id) => `Voter ${id} does not fetch from the quorum’s leader.`),
+    ...faults.fullVoters.map((id) => `Voter ${id} has a full disk.`),
   ];
 }
 

@@ -9,6 +9,7 @@ use status::MetadataSourceState::{Responding, Silent};
 use status::{QuorumReplicas, ShardUnresponsiveError, WebConsoleClusterMode};
 
 use super::{WebConsoleApiCall, tiering};
+use crate::cluster::log_dirs::is_full;
 use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult};
 use crate::watch::{brokers_not_fetching, not_fetching};
 
@@ -56,6 +57,15 @@ pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Valu
         report.add_quorum(*id, &quorum.voters);
         !report.is_safe()
     });
+    let silent_voters = not_fetching(&quorum, &quorum.voters);
+    let disks = quorum.controller_disks.iter();
+    let full_voters = (disks.clone()).filter(|it| it.1.iter().flatten().any(is_full));
+    let unchecked_voters = disks.filter(|(id, disks)| {
+        !silent_voters.contains(id)
+            && disks
+                .as_ref()
+                .is_none_or(|it| it.iter().any(|it| it.error_code != 0))
+    });
     Ok(json!({
         "lost": lost,
         "lacksController": silence.is_none() && metadata.controller.is_none(),
@@ -69,7 +79,9 @@ pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Valu
         "awaitedFollowers": brokers.awaited_followers,
         "failingLeaders": brokers.with_unserved_partition,
         "failingTiered": tiering::failing_topics(&tiered, &metadata),
-        "silentVoters": not_fetching(&quorum, &quorum.voters),
+        "silentVoters": silent_voters,
+        "fullVoters": full_voters.map(|it| *it.0).collect::<Value>(),
+        "uncheckedVoters": unchecked_voters.map(|it| *it.0).collect::<Value>(),
         "silentObservers": cut_off,
         "neededVoters": needed_voters.collect::<Value>(),
         "unchecked": unchecked.collect::<Value>(),

@@ -32,7 +32,7 @@ struct ReplicaSizesShardRequest {
     requested: LogDirPartitionFilter,
 }
 
-struct DescribeLogDirsReplicaEntry {
+pub struct DescribeLogDirsReplicaEntry {
     directory: Uuid,
     topic: Arc<str>,
     partition: PartitionIndex,
@@ -97,7 +97,7 @@ impl ShardRequest for ZooKeeperSilenceShardRequest {
         let shard = shard.clone();
         ring::spawn(async move {
             done.put(
-                zk_mode::silence_of_zookeeper(&shard, SILENCE_MAX)
+                zk_mode::silence_of_zookeeper(&shard, zk_mode::Probe::Sync, SILENCE_MAX)
                     .await
                     .is_some(),
             )
@@ -177,7 +177,7 @@ fn requested(shard: &Shard, body: &DescribeLogDirsRequest<'_>) -> LogDirPartitio
     Some(Arc::new(keys))
 }
 
-fn described(
+pub fn described(
     state: LogDirDescription,
     by_place: &BTreeMap<(Uuid, Arc<str>), Vec<DescribeLogDirsReplicaEntry>>,
 ) -> DescribeLogDirsResult<'_> {
