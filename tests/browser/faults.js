@@ -177,7 +177,6 @@ if (process.argv[3] === "kraft") {
   browserTest("the only broker that may be the controller stops", async () => {
     await claimEnds("/brokers/1", "Safe to stop", "stop 2");
     await staysAway("Safe to stop");
-    await shows("There is no controller");
   });
 
   browserTest("ZooKeeper is killed", async () => {

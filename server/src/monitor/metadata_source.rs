@@ -1,7 +1,6 @@
 //! Asks ZooKeeper or the leader of the quorum whether it is available. The node's own timers notice a frozen one
 //! much later.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +11,9 @@ use cluster::kraft::describe_voters::{describe_disk, describe_quorum};
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
+use protocol::messages::describe_quorum::{Node, ReplicaState};
 use status::MetadataSourceState::{self, Responding, Silent};
-use status::{QuorumReplicas, ShardUnresponsiveError};
+use status::{ControllerDisks, QuorumReplicas, ShardUnresponsiveError};
 
 use super::NodeHealthAndMetricsSource;
 
@@ -41,48 +41,62 @@ async fn ask_quorum(
     status: &Arc<KraftBrokerStatus>,
     timeout: Duration,
 ) -> MetadataSourceState {
-    let (image, listener) = (shard.image(), status.controller_security());
-    let without_broker =
-        (image.controllers()).filter(|it| image.broker(BrokerId(it.controller_id)).is_none());
-    let disks = Vec::from_iter(without_broker.filter_map(|controller| {
-        let own = controller
-            .end_points
-            .iter()
-            .find(|it| it.name == listener.name)?;
-        let (status, endpoint) = (
-            status.clone(),
-            status.controller_endpoint(&own.host, own.port),
-        );
-        let (done, result) = ring::event::oneshot();
-        ring::spawn(async move {
-            let described =
-                ring::timer::timeout(timeout, describe_disk(&status, &endpoint, timeout));
-            done.send(described.await.ok().and_then(Result::ok));
-        });
-        Some((controller.controller_id, result))
-    }));
     let described = describe_quorum(status, timeout).await;
     let since_fetch = (status.observer_statistics.figures().leader_responded_at).elapsed();
     match described {
         // The leader responds, but the node's own fetches do not arrive.
         _ if since_fetch > 2 * timeout => Silent(since_fetch),
-        Ok(quorum) => {
-            let mut controller_disks = BTreeMap::new();
-            // A controller stays registered when it has left the quorum.
-            for (id, result) in disks {
-                if quorum.current_voters.iter().any(|it| it.replica_id == id) {
-                    controller_disks.insert(id, result.await.flatten());
-                }
-            }
-            Responding(QuorumReplicas {
-                voters: quorum.current_voters,
-                observers: quorum.observers,
-                controller_disks,
-            })
-        }
+        Ok((quorum, nodes)) => Responding(QuorumReplicas {
+            controller_disks: ask_disks(shard, status, &quorum.current_voters, &nodes).await,
+            voters: quorum.current_voters,
+            observers: quorum.observers,
+        }),
         Err(ControllerRequestError::Rejected(ErrorCode::ClusterAuthorizationFailed)) => {
             Responding(QuorumReplicas::default())
         }
         Err(_) => Silent(since_fetch),
     }
+}
+
+/// A voter that has not fetched lately is not asked, since every check would wait for it.
+async fn ask_disks(
+    shard: &Shard,
+    status: &Arc<KraftBrokerStatus>,
+    voters: &[ReplicaState],
+    nodes: &[Node<'_>],
+) -> ControllerDisks {
+    const TIMEOUT: Duration = Duration::from_secs(1);
+    const FETCH_SILENCE_MS_MAX: i64 = 1500;
+    let (image, security) = (shard.image(), status.controller_security());
+    let now_ms = voters.iter().map(|it| it.last_fetch_timestamp).max();
+    let since_ms = now_ms.unwrap_or(0) - FETCH_SILENCE_MS_MAX;
+    let ask = |node: &Node<'_>| {
+        let is_fetching = |it: &ReplicaState| {
+            it.replica_id == node.node_id && it.last_fetch_timestamp >= since_ms
+        };
+        let own = node.listeners.iter().find(|it| it.name == security.name);
+        let (done, result) = ring::event::oneshot();
+        if let Some(listener) = own
+            .or(node.listeners.first())
+            .filter(|_| voters.iter().any(is_fetching))
+        {
+            let (endpoint, status) = (
+                status.controller_endpoint(&listener.host, listener.port),
+                status.clone(),
+            );
+            ring::spawn(async move {
+                let described = describe_disk(&status, &endpoint, TIMEOUT);
+                if let Ok(Ok(directories)) = ring::timer::timeout(TIMEOUT, described).await {
+                    done.send(directories);
+                }
+            });
+        }
+        (node.node_id, result)
+    };
+    let without_broker = (nodes.iter()).filter(|it| image.broker(BrokerId(it.node_id)).is_none());
+    let mut disks = ControllerDisks::new();
+    for (id, result) in Vec::from_iter(without_broker.map(ask)) {
+        disks.insert(id, result.await);
+    }
+    disks
 }

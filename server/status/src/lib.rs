@@ -25,7 +25,7 @@ use security::tls::TlsServerContext;
 pub use console_listener::{
     WebConsoleClusterMode, WebConsoleKafkaListener, WebConsoleUnusableListenerError,
 };
-pub use metadata_source::{MetadataSourceState, QuorumReplicas};
+pub use metadata_source::{ControllerDisks, MetadataSourceState, QuorumReplicas};
 pub use state::{
     BrokerLifecycleState, NodeMetadataNotCurrentError, NodeNotReadyReason, ShardUnresponsiveError,
     StalledShard, StartupLogLoadProgress,

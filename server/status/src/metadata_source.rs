@@ -22,6 +22,9 @@ pub struct QuorumReplicas {
     pub voters: Vec<ReplicaState>,
     /// The other nodes that have fetched from this leader.
     pub observers: Vec<ReplicaState>,
-    /// The directories of the voters that are no brokers; `None` without a response. Kafka's controllers list none.
-    pub controller_disks: BTreeMap<i32, Option<Vec<DescribeLogDirsResult<'static>>>>,
+    /// Those of the voters that are no brokers.
+    pub controller_disks: ControllerDisks,
 }
+
+/// The directories of each controller; `None` without a response. Kafka's controllers list none.
+pub type ControllerDisks = BTreeMap<i32, Option<Vec<DescribeLogDirsResult<'static>>>>;

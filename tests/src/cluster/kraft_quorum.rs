@@ -453,7 +453,10 @@ impl KraftQuorum {
 }
 
 fn stored_epoch_and_leader(node: &Node) -> Option<(i32, i32)> {
-    let own = node.setting("metadata.log.dir").map(PathBuf::from).filter(|it| it.exists());
+    let own = node
+        .setting("metadata.log.dir")
+        .map(PathBuf::from)
+        .filter(|it| it.exists());
     let directory = own.unwrap_or_else(|| node.log_directory());
     let file = directory.join(METADATA_LOG).join("quorum-state");
     let json = fs::read_to_string(file).ok()?;

@@ -32,9 +32,6 @@ use replication::fetch_linger::FetchLinger;
 use crate::partition::changes::{News, UNKNOWN_BYTES};
 use crate::shard_requests::remote_reads::ERROR_DELAY;
 
-/// On the shards without appends too, a leader has to know that its follower fetches, and the follower the high watermarks.
-const FOLLOWER_READS_ALL_INTERVAL: Duration = Duration::from_millis(100);
-
 /// The state of one session, which has one fetch at a time.
 #[derive(Default)]
 pub struct Wait {
@@ -43,8 +40,6 @@ pub struct Wait {
     linger: FetchLinger,
     /// The appends since the last response.
     appends: u32,
-    /// When a follower's fetch last began with a round of all parts.
-    began_with_all_at: Option<Instant>,
 }
 
 /// What a request waits for.
@@ -52,6 +47,7 @@ pub struct Wait {
 pub struct Demand {
     pub min_bytes: u64,
     pub deadline: Instant,
+    /// Its first round reads all parts, since each leader has to know that its follower still fetches.
     pub is_follower: bool,
     /// It has an urgent result that no part has to read, or no partition to wait for.
     pub is_urgent: bool,
@@ -245,14 +241,7 @@ impl Wait {
                 return self.sleep(until, free, &mut send);
             }
             let is_last = now >= fetch.demand.deadline || is_due && !has_enough;
-            let is_recent = |at| now < at + FOLLOWER_READS_ALL_INTERVAL;
-            let mut reads_all = is_last;
-            if fetch.phase == Phase::New
-                && fetch.demand.is_follower
-                && !self.began_with_all_at.is_some_and(is_recent)
-            {
-                (reads_all, self.began_with_all_at) = (true, Some(now));
-            }
+            let reads_all = is_last || fetch.phase == Phase::New && fetch.demand.is_follower;
             let mut missing = 0;
             for (index, part) in self.parts.iter_mut().enumerate() {
                 if reads_all || *part != Part::Unchanged {

@@ -48,22 +48,10 @@ impl WaitingFetches {
         self.tell(|reader| reader.reads_to_end.then_some(News { bytes, appends }));
     }
 
-    /// Consumers can read `bytes` more. A follower only has to learn the high watermark, which is worth no message between
-    /// shards: it goes with the next read of this shard's partitions.
+    /// Consumers can read `bytes` more. Followers only have to learn the high watermark.
     pub(super) fn on_committed(&mut self, bytes: u64) {
         self.remove_dropped();
-        for (changes, subscription) in self.readers() {
-            changes.mark(subscription.slot);
-            match changes.reader.get() {
-                Reader {
-                    follower: Some(_), ..
-                } => {}
-                Reader {
-                    reads_to_end: true, ..
-                } => changes.add(News::default()),
-                _ => changes.add(News::of_bytes(bytes)),
-            }
-        }
+        self.tell(|reader| Some(News::of_bytes(if reader.reads_to_end { 0 } else { bytes })));
     }
 
     /// Lets all fetches read again.

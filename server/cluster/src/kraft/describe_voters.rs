@@ -13,7 +13,7 @@ use protocol::messages::describe_log_dirs::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
 };
 use protocol::messages::describe_quorum::{
-    DescribeQuorumRequest, DescribeQuorumResponse, RequestPartitionData, RequestTopicData,
+    DescribeQuorumRequest, DescribeQuorumResponse, Node, RequestPartitionData, RequestTopicData,
     ResponsePartitionData,
 };
 use protocol::topic_name::CLUSTER_METADATA;
@@ -32,17 +32,17 @@ pub async fn serve_forever(status: Arc<KraftControllerStatus>) {
     loop {
         let query = status.next_voters_query().await;
         let described = describe_quorum(&status.node, TIMEOUT).await;
-        let voters = described.map(|it| it.current_voters);
+        let voters = described.map(|it| it.0.current_voters);
         // The probe may have timed out.
         let _ = query.send(voters.map_err(|it| it.to_string()));
     }
 }
 
-/// `timeout` is for each step.
+/// Also returns the addresses of the voters. `timeout` is for each step.
 pub async fn describe_quorum(
     node: &KraftBrokerStatus,
     timeout: Duration,
-) -> Result<ResponsePartitionData<'static>, ControllerRequestError> {
+) -> Result<(ResponsePartitionData<'static>, Vec<Node<'static>>), ControllerRequestError> {
     let request = DescribeQuorumRequest {
         topics: vec![RequestTopicData {
             topic_name: CLUSTER_METADATA.into(),
@@ -54,7 +54,9 @@ pub async fn describe_quorum(
     let received = connection
         .send_request(node, ApiKey::DescribeQuorum, VERSION, timeout, encode)
         .await?;
-    let response = received.decode(DescribeQuorumResponse::decode)?;
+    let response = received
+        .decode(DescribeQuorumResponse::decode)?
+        .into_owned();
     let partition = response
         .topics
         .into_iter()
@@ -64,7 +66,7 @@ pub async fn describe_quorum(
         response.error_code,
     )))?;
     match error_of(partition.error_code) {
-        ErrorCode::None => Ok(partition.into_owned()),
+        ErrorCode::None => Ok((partition, response.nodes)),
         code => Err(ControllerRequestError::Rejected(code)),
     }
 }

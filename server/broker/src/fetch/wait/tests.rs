@@ -340,35 +340,25 @@ fn a_fetch_waits_for_the_store_only_without_records_or_for_a_repeated_download()
 }
 
 #[test]
-fn a_part_without_news_is_read_only_for_a_followers_sign_of_life() {
-    for (is_follower, after_ms, is_read) in
-        [(false, 900, false), (true, 99, false), (true, 100, true)]
-    {
-        let (mut wait, began) = (Wait::default(), Instant::now());
-        let demand = Demand {
-            is_follower,
-            ..demand(1, began + ms(5000))
-        };
-        let (mut with_records, mut settled) = (PartRead::default(), PartRead::default());
-        (with_records.found.bytes, settled.is_settled) = (1, true);
-        (0..2).for_each(|part| wait.on_named(part));
-        wait.begin(demand);
-        wait.next(began, |_| {});
-        wait.on_read(0, with_records);
-        wait.on_read(1, settled);
-        assert!(matches!(wait.next(began, |_| {}), Step::Respond { .. }));
+fn a_part_whose_records_were_taken_gets_no_order_until_it_reports() {
+    let (mut wait, now) = (Wait::default(), Instant::now());
+    let (mut with_records, mut orders) = (PartRead::default(), Vec::new());
+    with_records.found.bytes = 1;
+    (0..2).for_each(|part| wait.on_named(part));
+    wait.begin(demand(1, now + ms(500)));
+    wait.next(now, |_| {});
+    (0..2).for_each(|part| wait.on_read(part, with_records));
+    assert!(matches!(wait.next(now, |_| {}), Step::Respond { .. }));
 
-        if !is_follower {
-            wait.on_taken(0);
-        }
-        wait.begin(demand);
-        let mut orders = Vec::new();
-        wait.next(began + ms(after_ms), |it| orders.push(it));
-        let expected = [(0, is_follower), (1, is_read)]
-            .into_iter()
-            .filter(|it| it.1);
-        assert_eq!(orders, Vec::from_iter(expected.map(|it| Order::Read(it.0))));
-    }
+    (0..2).for_each(|part| wait.on_taken(part));
+    wait.begin(demand(1, now + ms(500)));
+    assert_eq!(
+        wait.next(now, |it| orders.push(it)),
+        Step::Sleep(now + ms(500))
+    );
+    wait.on_news(1, News::of_bytes(1));
+    wait.next(now, |it| orders.push(it));
+    assert_eq!(orders, [Order::Read(1)]);
 }
 
 #[test]
