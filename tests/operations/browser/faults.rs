@@ -49,6 +49,8 @@ fn with_controllers(controllers: usize) -> Cluster {
         brokers: Chiplog.with_ids([1, 2]),
         metadata: MetadataService::Kraft(KraftQuorumOptions {
             controllers,
+            // A broker that is cut off must not be fenced before the page has shown that.
+            properties: "broker.session.timeout.ms=600000\nchiplog.fast.failover=false\n".into(),
             ..KraftQuorumOptions::three_of_chiplog(KraftRoles::Separate, KraftVoterSource::Static)
         }),
         network: Network::Proxies,

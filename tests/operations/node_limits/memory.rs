@@ -119,9 +119,12 @@ fn one_request_of_all_shards_exceeds_the_limit() {
         for _ in 0..64 {
             scope.spawn(|| {
                 let mut client = node.connect();
-                client.send_bytes(most).unwrap();
+                // The last client waits for all others.
+                let patience = 5 * SOON;
+                client.set_timeout(patience).unwrap();
+                assert!(client.send_bytes_within(most, patience).unwrap());
                 drop(gate.read());
-                client.send_bytes(last).unwrap();
+                assert!(client.send_bytes_within(last, patience).unwrap());
                 client.receive_response(1).unwrap();
             });
         }

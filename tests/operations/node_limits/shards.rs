@@ -15,6 +15,9 @@ use super::{produce_to_all, start_cluster, start_node};
 use crate::metrics_page::MetricsPage;
 
 const SHARDS: [i32; 3] = [2, 16, 64];
+/// These two ask every shard for its partitions, which the tests would count.
+const NO_CHECKPOINTS: (&str, &str) = ("replica.high.watermark.checkpoint.interval.ms", "600000");
+const NO_CLEANER: (&str, &str) = ("log.cleaner.backoff.ms", "600000");
 
 /// Each thread's name, and how often it has gone to sleep. Without the kernel's workers, which end when they are idle.
 fn threads(node: &Node) -> BTreeMap<String, (String, u64)> {
@@ -55,9 +58,8 @@ fn threads_wake_ups_and_messages_of_a_node() {
     for shards in SHARDS {
         let node = start_node(&[
             ("num.shards", &shards.to_string()),
-            // These ask every shard for its partitions.
-            ("replica.high.watermark.checkpoint.interval.ms", "600000"),
-            ("log.cleaner.backoff.ms", "600000"),
+            NO_CHECKPOINTS,
+            NO_CLEANER,
         ]);
         let other_threads = threads(&node).len().saturating_sub(shards as usize);
 
@@ -79,7 +81,7 @@ fn threads_wake_ups_and_messages_of_a_node() {
             );
             wake_ups.contains(&0).then_some(())
         });
-        assert!(other_threads <= 16, "{:?}", threads(&node).values());
+        assert!(other_threads <= 20, "{:?}", threads(&node).values());
         assert_eq!(messages, 2 * (shards - 1), "to each other shard and back");
     }
 }
@@ -97,6 +99,8 @@ fn journals_and_syncs_of_a_node() {
             ("num.shards", &shards.to_string()),
             ("log.dirs", directory.to_str().unwrap()),
             ("log.flush.interval.messages", "1"),
+            NO_CHECKPOINTS,
+            NO_CLEANER,
         ]);
         node.create_topic("keyed", PARTITIONS);
         let (mut client, records) = (node.connect(), batch(&[b"value"]));

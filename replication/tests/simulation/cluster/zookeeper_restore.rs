@@ -99,7 +99,7 @@ impl Cluster {
         self.go_on_with(copy);
     }
 
-    /// A known limit (docs/durability.md): a leader has committed records of an earlier epoch in place of
+    /// A known limit (docs/losses.md): a leader has committed records of an earlier epoch in place of
     /// another log's, and no record or checkpoint on any disk shows that.
     fn hides_commit(&mut self, logs: &[(BrokerId, ZkRebuildReplicaLogSummary)]) -> bool {
         let is_complete =
