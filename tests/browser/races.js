@@ -184,6 +184,43 @@ for (const [route, fill] of Object.entries(FORMS)) {
   });
 }
 
+/** @type {[route: keyof typeof FORMS, stepsOfOther: string[], reason: string][]} */
+const SIMILAR_CHANGES = [
+  ["topics/create", ["create @-new"], "Another topic has the name"],
+  [
+    "topic/alter-configs",
+    ["recreate @", "configs --alter --topic @ --add-config retention.ms=3600000"],
+    "deleted and created again",
+  ],
+];
+
+for (const [route, stepsOfOther, reason] of SIMILAR_CHANGES) {
+  browserTest(`${route} without a response is not confirmed by another topic`, async () => {
+    await page.goto("about:blank");
+    const name = await prepare();
+    const action = await FORMS[route](name);
+    await page.route(`**/api/${route}`, (held) => held.abort("timedout"), { times: 1 });
+    await click(action);
+    await shows("the outcome is unknown", "does not show the change so far");
+    await step(...stepsOfOther.map((it) => it.replaceAll("@", name)));
+    await shows("the outcome is unknown", reason);
+    await click("Dismiss");
+  });
+}
+
+browserTest("a topic that is replaced while the request is on its way gets no record", async () => {
+  const name = await prepare();
+  const action = await FORMS["topic/produce"](name);
+  await page.route(
+    "**/api/topic/produce",
+    (route) => step(`recreate ${name}`).then(() => route.continue()),
+    { times: 1 },
+  );
+  await click(action);
+  await shows("deleted and created again", "Nothing was changed.");
+  await click("Cancel");
+});
+
 browserTest("a record whose request the browser repeats is produced once", async () => {
   await page.goto("about:blank");
   const name = await prepare();

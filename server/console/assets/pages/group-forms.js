@@ -9,7 +9,7 @@ import { field, openForm } from "../widgets/dialog.js";
 import { muted } from "../widgets/figures.js";
 import { banner } from "../widgets/states.js";
 import { table } from "../widgets/table.js";
-import { unlessMissing } from "../widgets/unknown-outcomes.js";
+import { sameTopic, unlessMissing } from "../widgets/unknown-outcomes.js";
 import { optionalNumber } from "./topic-forms.js";
 
 const PAGE_ROWS_MAX = 500;
@@ -116,6 +116,7 @@ function commitOffsets(group, topic, { topicId, offsets }, dropPreview) {
       return `Reset the offsets of ${plural(offsets.length, "partition")}.`;
     },
     lookUp: async (signal) => {
+      await sameTopic(topic, topicId, signal);
       const committed = new Map();
       for (let page = 1, pages = 1; page <= pages; page++) {
         const list = await get(

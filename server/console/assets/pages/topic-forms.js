@@ -9,7 +9,7 @@ import { closeRecordReader } from "../records/browser.js";
 import { findProduced } from "../records/find-produced.js";
 import { select } from "../widgets/controls.js";
 import { field, openForm } from "../widgets/dialog.js";
-import { unlessMissing } from "../widgets/unknown-outcomes.js";
+import { sameTopic, unlessMissing } from "../widgets/unknown-outcomes.js";
 
 export function openCreateTopic() {
   const optional = { type: "number", min: 1, placeholder: "The broker’s default" };
@@ -37,12 +37,14 @@ export function openCreateTopic() {
     prepare: async (value) => {
       const topic = value("topic").trim();
       const configs = pairs(value("configs")).map(([name, text]) => [name, text.trim()]);
+      const partitions = optionalNumber(value("partitions"));
+      const replicationFactor = optionalNumber(value("replicationFactor"));
       return {
         send: async () => {
           await post("topics/create", {
             topic,
-            partitions: optionalNumber(value("partitions")),
-            replicationFactor: optionalNumber(value("replicationFactor")),
+            partitions,
+            replicationFactor,
             configs: Object.fromEntries(configs),
           });
           location.hash = link(["topics", topic]);
@@ -50,7 +52,14 @@ export function openCreateTopic() {
         },
         lookUp: async (signal) => {
           const found = await unlessMissing(get("topic", { topic }, signal));
-          return !!found && `${topic} exists, with ${plural(found.partitions, "partition")}.`;
+          if (!found) return false;
+          const isWanted = [
+            (partitions ?? found.partitions) === found.partitions,
+            (replicationFactor ?? found.replicationFactor) === found.replicationFactor,
+            ...(await Promise.all(configs.map(([key, it]) => hasSetting(topic, key, it, signal)))),
+          ];
+          if (isWanted.includes(false)) throw new Error(`Another topic has the name ${topic}`);
+          return `${topic} exists, with ${plural(found.partitions, "partition")}.`;
         },
       };
     },
@@ -87,11 +96,9 @@ export function openAddPartitions({ name, id, partitions }) {
           return `${name} has ${plural(wanted, "partition")}.`;
         },
         lookUp: async (signal) => {
-          const found = await get("topic", { topic: name }, signal);
+          const found = await sameTopic(name, id, signal);
           return (
-            found.id === id &&
-            found.partitions >= wanted &&
-            `${name} has ${plural(found.partitions, "partition")}.`
+            found.partitions >= wanted && `${name} has ${plural(found.partitions, "partition")}.`
           );
         },
       };
@@ -157,12 +164,9 @@ export function openChangeSetting({ name: topic, id }, { name, value: current, s
           return `Changed ${name}.`;
         },
         lookUp: async (signal) => {
-          const { items } = await get("topic/configs", { topic, q: name }, signal);
-          const found = items.find((entry) => entry.name === name);
-          const own = found?.source === "topic" ? found.value : null;
-          // Brokers print a list without its blanks.
-          const isWanted = own?.replace(/\s/g, "") === wanted?.replace(/\s/g, "");
-          return isWanted && `${name} is ${found?.value}.`;
+          await sameTopic(topic, id, signal);
+          const isWanted = await hasSetting(topic, name, wanted, signal);
+          return isWanted && `${name} is ${wanted ?? "the broker’s value"}.`;
         },
       };
     },
@@ -224,6 +228,20 @@ export function openProduce({ name, id, partitions }) {
       };
     },
   });
+}
+
+/**
+ * @param {string} topic
+ * @param {string} name
+ * @param {string | null} wanted Null stands for the broker's value.
+ * @param {AbortSignal} signal
+ */
+async function hasSetting(topic, name, wanted, signal) {
+  const { items } = await get("topic/configs", { topic, q: name }, signal);
+  const found = items.find((entry) => entry.name === name);
+  const own = found?.source === "topic" ? found.value : null;
+  // Brokers print a list without its blanks.
+  return own?.replace(/\s/g, "") === wanted?.replace(/\s/g, "");
 }
 
 /** @param {string} text */

@@ -1,7 +1,7 @@
 // The changes that have got no response. Each is looked up until the cluster shows it, and stays above
 // every page until the user dismisses it. No lookup can prove that it will never be applied.
 
-import { ConsoleApiError } from "../api.js";
+import { ConsoleApiError, get } from "../api.js";
 import { h } from "../dom.js";
 import { sentence } from "../format.js";
 import { useLiveData } from "../live-data.js";
@@ -57,6 +57,18 @@ export async function unlessMissing(request) {
     if (ConsoleApiError.from(error).code === "not_found") return undefined;
     throw error;
   }
+}
+
+/**
+ * The topic that a form has shown. Another one of that name proves nothing about the change.
+ * @param {string} topic
+ * @param {string | null} id
+ * @param {AbortSignal} signal
+ */
+export async function sameTopic(topic, id, signal) {
+  const found = await get("topic", { topic }, signal);
+  if (found.id !== id) throw new Error(`The topic ${topic} was deleted and created again`);
+  return found;
 }
 
 /** @param {UnknownOutcome} outcome */
