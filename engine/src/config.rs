@@ -122,6 +122,8 @@ pub struct LogConfig {
     pub flush_records: i64,
     /// `flush.ms`: a flush is due after this long; the caller measures the time.
     pub flush_interval_ms: i64,
+    /// `chiplog.durable.acks`: the log's owner may flush it for each append, although it has no such limit.
+    pub has_durable_acks: bool,
     /// A further limit like `flush_records`, while a transaction marker is not flushed.
     pub marker_flush_records: i64,
     /// A further limit like `flush_interval_ms`, while a transaction marker is not flushed.
@@ -180,6 +182,7 @@ impl Default for LogConfig {
             compression: TopicCompressionConfig::Producer,
             flush_records: i64::MAX,
             flush_interval_ms: i64::MAX,
+            has_durable_acks: false,
             marker_flush_records: i64::MAX,
             marker_flush_interval_ms: i64::MAX,
             file_delete_delay_ms: 60_000,

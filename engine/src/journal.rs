@@ -42,7 +42,7 @@ const RECORD_BYTES_MAX: u64 = 2 << 20;
 pub enum Durability {
     /// The end of the process.
     Written,
-    /// Also a power loss: for topics with `flush.messages=1`.
+    /// Also a power loss: for topics with `flush.messages=1`, and for acks=all without an in-sync follower.
     Synced,
 }
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 
+use crate::durable_acks::DurableAcks;
 use crate::follower_progress::{FollowerProgress, ValidatedFollowerFetch};
 use crate::high_watermark::high_watermark;
 use crate::isr::{CommittedIsr, IsrProposal, IsrState};
@@ -37,6 +38,8 @@ pub struct MakeLeaderParams<'a> {
     pub high_watermark: Offset,
     /// The end of the leader's log.
     pub log_end: Offset,
+    /// The end of the records that are on the leader's device; `None` without `chiplog.durable.acks`.
+    pub synced_end: Option<Offset>,
     /// The topic's `min.insync.replicas`.
     pub min_insync_replicas: usize,
     /// When the epoch begins; in-sync followers count as caught up at this time.
@@ -57,6 +60,7 @@ pub struct Leader {
     is_alone: bool,
     /// See [`Leader::stop_comparing_broker_epochs`].
     compares_broker_epochs: bool,
+    durable_acks: Option<DurableAcks>,
     isr: IsrState,
     followers: Vec<FollowerProgress>,
 }
@@ -79,6 +83,11 @@ impl Leader {
             min_insync_replicas: election.min_insync_replicas,
             is_alone: false,
             compares_broker_epochs: true,
+            // Producers repeat the batches of earlier epochs.
+            durable_acks: election.synced_end.map(|synced_end| DurableAcks {
+                required_end: election.log_end,
+                synced_end,
+            }),
             isr: IsrState::new(isr, partition_epoch),
             followers: followers
                 .map(|broker| {
@@ -101,6 +110,33 @@ impl Leader {
         );
         self.log_end = log_end;
         self.advance()
+    }
+
+    /// A write that ends at `log_end` has records with acks=all. To be called before [`Leader::on_append`].
+    pub fn on_acks_all(&mut self, log_end: Offset) {
+        if let Some(durable) = &mut self.durable_acks {
+            durable.required_end = durable.required_end.max(log_end);
+        }
+    }
+
+    /// The records below `synced_end` are on the leader's device. Returns the new high watermark if it changed.
+    pub fn on_synced(&mut self, synced_end: Offset) -> Option<Offset> {
+        let durable = self.durable_acks.as_mut()?;
+        let was_needed = durable.needs_sync();
+        durable.synced_end = synced_end;
+        was_needed.then(|| self.advance())?
+    }
+
+    /// Whether records with acks=all are committed only when the leader has synced them.
+    #[inline]
+    pub fn syncs_acks_all(&self) -> bool {
+        self.durable_acks.is_some() && self.isr.committed().iter().all(|it| *it == self.me)
+    }
+
+    /// Whether the caller has to sync the log, and to report that with [`Leader::on_synced`].
+    #[inline]
+    pub fn needs_sync(&self) -> bool {
+        self.durable_acks.is_some_and(|it| it.needs_sync()) && self.syncs_acks_all()
     }
 
     /// A follower fetched, which may let it join the in-sync replicas. The leader's log begins at `log_start`.
@@ -312,12 +348,14 @@ impl Leader {
     }
 
     /// The outcome of a write with acks=all whose last record is before `end`; none while it is not
-    /// committed. The high watermark stops below `min.insync.replicas`, so NOT_ENOUGH_REPLICAS_AFTER_APPEND is
+    /// committed, or [needs a sync](Leader::needs_sync). The high watermark stops below `min.insync.replicas`, so NOT_ENOUGH_REPLICAS_AFTER_APPEND is
     /// for records that were committed before, such as a repeated batch, and after [`Leader::lead_alone`].
     #[inline]
     pub fn outcome(&self, end: Offset) -> Option<Result<(), ErrorCode>> {
         let is_committed = self.high_watermark >= end || cfg!(feature = "bug-early-ack");
-        is_committed.then(|| match self.has_min_insync(self.isr.len_max()) {
+        let is_unsynced =
+            self.durable_acks.is_some_and(|it| it.synced_end < end) && self.needs_sync();
+        (is_committed && !is_unsynced).then(|| match self.has_min_insync(self.isr.len_max()) {
             true => Ok(()),
             false => Err(ErrorCode::NotEnoughReplicasAfterAppend),
         })
@@ -432,7 +470,11 @@ impl Leader {
         };
         let followers = self.followers.iter().filter(holds_back);
         let log_ends = followers.map(|follower| follower.log_end);
-        let next = high_watermark(self.high_watermark, log_ends.chain([self.log_end]));
+        let durable = self.durable_acks.filter(|_| self.syncs_acks_all());
+        let own_ends = [self.log_end]
+            .into_iter()
+            .chain(durable.and_then(|it| it.limit(self.high_watermark)));
+        let next = high_watermark(self.high_watermark, log_ends.chain(own_ends));
         assert!(
             self.high_watermark <= next && next <= self.log_end,
             "expected a high watermark from {} up to the log end {}, found {next}",
@@ -475,6 +517,7 @@ mod tests {
                 replicas: replicas(isr, 0),
                 high_watermark: Offset(committed),
                 log_end: Offset(end),
+                synced_end: None,
                 min_insync_replicas,
                 now,
             });
@@ -570,6 +613,7 @@ mod tests {
             },
             high_watermark: Offset(0),
             log_end: Offset(5),
+            synced_end: None,
             min_insync_replicas: 2,
             now: Instant::now(),
         });
@@ -829,5 +873,67 @@ mod tests {
             proposed[1..],
             [(FIRST, BrokerEpoch(3)), (SECOND, BrokerEpoch(3))]
         );
+    }
+
+    /// A leader with `chiplog.durable.acks`, whose log is committed up to 5 and synced up to `synced_end`.
+    fn durable(isr: &[BrokerId], synced_end: i64, log_end: i64) -> Partition {
+        let now = Instant::now();
+        let mut leader = Leader::new(&MakeLeaderParams {
+            epoch: LeaderEpoch(3),
+            me: ME,
+            replicas: replicas(isr, 0),
+            high_watermark: Offset(5),
+            log_end: Offset(log_end),
+            synced_end: Some(Offset(synced_end)),
+            min_insync_replicas: 1,
+            now,
+        });
+        leader.on_brokers_change(|_| Some(BrokerEpoch(7)));
+        Partition { leader, now }
+    }
+
+    #[test]
+    fn the_only_in_sync_replica_commits_acks_all_after_its_sync() {
+        let mut leader = durable(&[ME], 5, 5).leader;
+        assert_eq!(leader.on_append(Offset(6)), Some(Offset(6)), "acks=1");
+        assert!(!leader.needs_sync());
+        for end in [Offset(7), Offset(8)] {
+            leader.on_acks_all(end);
+            assert_eq!(leader.on_append(end), None);
+        }
+        assert_eq!(leader.on_append(Offset(9)), None, "acks=1 behind them");
+        assert_eq!(leader.on_synced(Offset(7)), Some(Offset(7)));
+        assert_eq!(
+            (leader.outcome(Offset(8)), leader.needs_sync()),
+            (None, true)
+        );
+        assert_eq!(leader.on_synced(Offset(8)), Some(Offset(9)));
+        assert!(!leader.needs_sync());
+    }
+
+    #[test]
+    fn a_leader_needs_a_sync_only_when_its_last_follower_has_left() {
+        let mut it = durable(&[ME, FIRST], 0, 5);
+        for end in [Offset(6), Offset(7)] {
+            it.leader.on_acks_all(end);
+            it.leader.on_append(end);
+        }
+        assert_eq!(it.fetch(FIRST, 6), Some(Offset(6)));
+        assert!(!it.leader.needs_sync());
+        assert_eq!(it.leader.on_replicas_change(replicas(&[ME], 1)), None);
+        assert!(it.leader.needs_sync());
+        assert_eq!(it.leader.on_synced(Offset(7)), Some(Offset(7)));
+    }
+
+    #[test]
+    fn a_new_leader_without_followers_syncs_what_is_not_committed() {
+        let mut leader = durable(&[ME], 0, 9).leader;
+        assert_eq!(
+            (leader.high_watermark(), leader.needs_sync()),
+            (Offset(5), true)
+        );
+        assert_eq!(leader.outcome(Offset(5)), None, "a repeated batch");
+        assert_eq!(leader.on_synced(Offset(9)), Some(Offset(9)));
+        assert_eq!(leader.outcome(Offset(5)), Some(Ok(())));
     }
 }

@@ -27,6 +27,7 @@
 //! to stop, and in sync again, and [`missing_committed`] whether the last in-sync replica may lead.
 
 pub mod control_request;
+mod durable_acks;
 pub mod fetch_linger;
 pub mod fetch_session;
 pub mod follower;

@@ -29,8 +29,9 @@ fn a_kill_loses_nothing_with_another_number_of_shards() {
 
 #[test]
 fn a_power_loss_costs_only_records_without_a_flush() {
-    assert!(power_losses("ext4", SYNCED, 1).is_none_or(|lost| lost == 0));
-    assert!(power_losses("ext4", WRITTEN, 1).is_none_or(|lost| lost > 0));
+    assert!(power_losses("ext4", Syncs::ByDefault, 1).is_none_or(|lost| lost == 0));
+    assert!(power_losses("ext4", Syncs::ByTopic, 1).is_none_or(|lost| lost == 0));
+    assert!(power_losses("ext4", Syncs::Never, 1).is_none_or(|lost| lost > 0));
 }
 
 #[test]
@@ -287,13 +288,13 @@ mod long {
 
     #[test]
     fn many_power_losses_of_ext4_lose_no_flushed_record() {
-        assert!(power_losses("ext4", SYNCED, 100).is_none_or(|lost| lost == 0));
+        assert!(power_losses("ext4", Syncs::ByDefault, 100).is_none_or(|lost| lost == 0));
     }
 
     #[test]
     fn many_power_losses_of_xfs_lose_no_flushed_record() {
-        assert!(power_losses("xfs", SYNCED, 100).is_none_or(|lost| lost == 0));
-        assert!(power_losses("xfs", WRITTEN, 1).is_none_or(|lost| lost > 0));
+        assert!(power_losses("xfs", Syncs::ByDefault, 100).is_none_or(|lost| lost == 0));
+        assert!(power_losses("xfs", Syncs::Never, 1).is_none_or(|lost| lost > 0));
     }
 
     #[test]
@@ -323,10 +324,24 @@ fn kills(rounds: u64) {
     assert!(!node.output().contains("lost here"));
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Syncs {
+    Never,
+    /// With `flush.messages=1`.
+    ByTopic,
+    /// For acks=all.
+    ByDefault,
+}
+
 /// Returns the number of acknowledged records that were lost; `None` if the test is skipped.
-fn power_losses(file_system: &str, settings: &[(&str, &str)], rounds: u64) -> Option<usize> {
+fn power_losses(file_system: &str, syncs: Syncs, rounds: u64) -> Option<usize> {
     let mut disk = LoopDisk::mount_of(file_system, DISK_BYTES)?;
-    let (mut node, mut lost) = (start(on(&disk), settings), 0);
+    let (setup, settings) = match syncs {
+        Syncs::Never => (on(&disk), WRITTEN),
+        Syncs::ByTopic => (on(&disk), SYNCED),
+        Syncs::ByDefault => (with_defaults_on(&disk), WRITTEN),
+    };
+    let (mut node, mut lost) = (start(setup, settings), 0);
     for round in 0..rounds {
         let load = Load::start(&node, &disk.log_directory());
         load.wait_for_requests(Rng::scrambled(round).below(600));
@@ -340,10 +355,10 @@ fn power_losses(file_system: &str, settings: &[(&str, &str)], rounds: u64) -> Op
     }
     let replays = node.output().matches("bytes of batches").count();
     assert!(
-        settings != SYNCED
+        syncs == Syncs::Never
             || (replays as u64, node.output().contains("lost here")) == (rounds, false)
     );
-    println!("{file_system} with {settings:?}: {rounds} power losses cost {lost} records");
+    println!("{file_system} with {syncs:?}: {rounds} power losses cost {lost} records");
     Some(lost)
 }
 
@@ -375,7 +390,16 @@ fn assert_refused_until_replay(setup: Setup, kafka: Target) {
     assert_eq!(acknowledged.count_lost(&node), 0);
 }
 
+/// The load has acks=all, so its topic's settings choose the kind of journal.
 fn setup() -> Setup {
+    with_defaults().set("chiplog.durable.acks", "false")
+}
+
+fn with_defaults_on(disk: &LoopDisk) -> Setup {
+    with_defaults().set("log.dirs", disk.log_directory().to_str().unwrap())
+}
+
+fn with_defaults() -> Setup {
     Setup::new()
         .of(Target::Chiplog)
         .set("node.id", "1")

@@ -94,7 +94,8 @@ fn a_power_loss_needs_no_operator() {
     let Some(mut disk) = LoopDisk::mount() else {
         return;
     };
-    let mut node = written(setup().set("log.dirs", disk.log_directory().to_str().unwrap()));
+    let setup = setup().set("chiplog.durable.acks", "false");
+    let mut node = written(setup.set("log.dirs", disk.log_directory().to_str().unwrap()));
     wait_for_checkpoint(&disk.log_directory());
     disk.sync();
     disk.lose_power();

@@ -19,6 +19,7 @@ mod consumer_groups;
 mod directory_commands;
 mod disk_failures;
 mod dump_log;
+mod durable_acks;
 mod feature_levels;
 mod fetch_limits;
 mod fetch_sessions;

@@ -168,7 +168,8 @@ impl Options {
             name,
             label: name.to_owned(),
             program: Program::Chiplog(binary),
-            overrides: overrides.to_vec(),
+            // Kafka and the bare broker do not sync for acks=all.
+            overrides: [&["chiplog.durable.acks=false".to_owned()], overrides].concat(),
             affinity: self.affinity(0),
         })
     }

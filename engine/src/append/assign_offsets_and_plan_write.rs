@@ -15,8 +15,8 @@ use crate::config::MessageTimestampType;
 use crate::disk::reserves::{Priority, space};
 use crate::index::entry::relative;
 use crate::index::indexing_rule::SegmentIndexer;
-use crate::journal::Senders;
 use crate::journal::sender::Sender;
+use crate::journal::{Durability, Senders};
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::Log;
 use crate::producers::entry::{
@@ -54,13 +54,15 @@ impl Log {
         self.plan_write(now, None)
     }
 
-    /// Like [`Log::start_write`], through a journal if that takes less time.
+    /// Like [`Log::start_write`], through a journal if that takes less time. If the write turns out less durable than
+    /// `needed`, the caller flushes the log.
     pub fn start_write_with(
         &mut self,
         senders: &Senders,
+        needed: Durability,
         now: TimestampMs,
     ) -> Option<PlannedLogWrite> {
-        let sender = senders.choose(self, now);
+        let sender = senders.choose(self, needed, now);
         self.plan_write(now, sender)
     }
 

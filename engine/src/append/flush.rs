@@ -135,7 +135,15 @@ impl Log {
             return None;
         }
         if to == LogFlushScope::WholeLog {
-            self.segments.active.file.begin_flush();
+            let config = &self.config;
+            let file = &mut self.segments.active.file;
+            // With default settings a segment ends with its last batch, as Kafka's tools expect.
+            if !config.has_durable_acks
+                || config.flush_records.min(config.flush_interval_ms) < i64::MAX
+            {
+                file.expect_like_flushes();
+            }
+            file.begin_flush();
         }
         self.flush.in_flight = Some(recovery_point);
         let names = std::mem::take(&mut self.flush.new_names);

@@ -16,6 +16,8 @@ use std::sync::Arc;
 
 /// The time after which a log tries again to create a marker.
 const ATTACH_RETRY_MS: i64 = 60_000;
+/// The consecutive writes that need the other kind of journal, after which a log changes to it.
+const WRITES_TO_CHANGE_KIND: u8 = 16;
 
 /// A log's part in journals.
 #[derive(Debug, Default)]
@@ -23,6 +25,8 @@ pub(crate) struct Journaling {
     /// That of the active segment.
     attached: Option<Attached>,
     mean_write_bytes: usize,
+    /// See [`WRITES_TO_CHANGE_KIND`].
+    writes_of_other_kind: u8,
     /// The last consecutive offsets that a synced journal has taken.
     synced: Range<Offset>,
     attach_failed_at: Option<TimestampMs>,
@@ -47,6 +51,19 @@ impl Journaling {
     pub(crate) fn mean_with(&mut self, bytes: usize) -> usize {
         self.mean_write_bytes = (7 * self.mean_write_bytes + bytes) / 8;
         self.mean_write_bytes
+    }
+
+    /// Counts a write, and returns its kind of journal. A change costs a sync, so a log with mixed acks keeps its kind.
+    pub(crate) fn kind_for(&mut self, needed: Durability) -> Durability {
+        let present = self.attachment().map_or(needed, |it| it.durability);
+        self.writes_of_other_kind = match present == needed {
+            true => 0,
+            false => self.writes_of_other_kind.saturating_add(1),
+        };
+        match self.writes_of_other_kind < WRITES_TO_CHANGE_KIND {
+            true => present,
+            false => needed,
+        }
     }
 
     pub(crate) fn attachment(&self) -> Option<&Arc<Attachment>> {

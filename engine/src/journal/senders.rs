@@ -20,15 +20,24 @@ pub struct Senders(RefCell<Vec<Rc<Sender>>>);
 
 impl Senders {
     /// The sender for the log's queued appends, if they are to use a journal. It has room for them.
-    pub(crate) fn choose(&self, log: &mut Log, now: TimestampMs) -> Option<Rc<Sender>> {
+    pub(crate) fn choose(
+        &self,
+        log: &mut Log,
+        needed: Durability,
+        now: TimestampMs,
+    ) -> Option<Rc<Sender>> {
         // A partition that is a link to another disk fills up and stalls by itself.
         if log.journaling.attachment().is_none() && log.health.journals.disk()? != log.disk() {
             return None;
         }
+        let durability = match log.config.flush_records {
+            ..=1 => Durability::Synced,
+            _ => log.journaling.kind_for(needed),
+        };
         // A sync costs much more than a write.
-        let (durability, mean_bytes_max) = match log.config.flush_records {
-            ..=1 => (Durability::Synced, 32 << 10),
-            _ => (Durability::Written, 8 << 10),
+        let mean_bytes_max = match durability {
+            Durability::Synced => 32 << 10,
+            Durability::Written => 8 << 10,
         };
         // The mean decides, because a write to the segment has to write the pending bytes first.
         let bytes = log.queue.bytes();

@@ -133,9 +133,13 @@ impl ActiveFile {
         self.on_cut();
     }
 
+    /// Lets the size of the flush that is about to begin decide whether the file gets zeroes.
+    pub(crate) fn expect_like_flushes(&mut self) {
+        self.zeroes.on_flush((self.readable - self.flushed).into());
+    }
+
     /// All that is readable is about to be synced.
     pub(crate) fn begin_flush(&mut self) {
-        self.zeroes.on_flush((self.readable - self.flushed).into());
         (self.flushed, self.has_unflushed_marker) = (self.readable, false);
     }
 

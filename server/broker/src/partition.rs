@@ -6,7 +6,8 @@
 //! 2. `append_as_leader` validates the batches and queues them.
 //! 3. The shard's `log_writer` writes them with those of other partitions (`write_appends`); with `flush.messages` they then wait for `flush_log`.
 //! 4. The append waits in `pending_appends`, while `waiting_fetches` wakes the followers' fetches.
-//! 5. Their next fetches reach `advance_high_watermark`, which acknowledges it.
+//! 5. Their next fetches reach `advance_high_watermark`, which acknowledges it. Without an in-sync follower,
+//!    the high watermark waits for `flush_log` in their place (`replication/durable_acks`).
 //!
 //! Invariants: `log_start <= last_stable <= high_watermark <= log_end`; no borrow of the state is held across
 //! an await; at most one write and one flush are in flight.
@@ -45,7 +46,7 @@ mod write_appends;
 mod write_failures;
 
 use std::cell::{Ref, RefCell};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -82,7 +83,7 @@ pub enum Acks {
     None,
     /// acks=1: written to the leader's log.
     Leader,
-    /// acks=-1: written by every in-sync replica.
+    /// acks=-1: written by every in-sync replica, and by default synced if the leader is the only one.
     All,
 }
 
@@ -174,6 +175,7 @@ pub struct OpenPartitionArgs<'a> {
 
 /// A replica that this node hosts. Owned by one shard, shared on it by `Rc`.
 pub struct Partition {
+    this: Weak<Partition>,
     pub topic: Arc<str>,
     pub key: TopicIdPartition,
     /// Those of its topic on this shard.
@@ -244,9 +246,22 @@ impl Partition {
         let high_watermark = opening.high_watermark.unwrap_or(start).clamp(start, end);
         let min_insync_replicas = settings.min_insync_replicas;
         let counters = TopicCounters::of(key.topic_id);
+        // After a crash the recovery point is older than the last sync. Records that were acknowledged must not be
+        // hidden until the next one, so only the response to a repeated batch waits for it.
+        let all_synced = log.config().has_durable_acks.then_some(end);
+        let mut role = role::role_of(
+            me,
+            metadata,
+            high_watermark,
+            end,
+            all_synced,
+            min_insync_replicas,
+        );
+        role.leader_mut()
+            .map(|it| it.on_synced(log.recovery_point()));
         let state = PartitionState {
             log: PartitionLogHolder::new(log),
-            role: role::role_of(me, metadata, high_watermark, end, min_insync_replicas),
+            role,
             min_insync_replicas,
             reassignment: Reassignment::of(metadata),
             live_brokers: Rc::default(),
@@ -269,7 +284,8 @@ impl Partition {
             appends: PendingAppends::new(counters.clone()),
             fetches: WaitingFetches::default(),
         };
-        Rc::new(Partition {
+        let partition = Rc::new_cyclic(|this| Partition {
+            this: this.clone(),
             topic: opening.topic,
             key,
             counters,
@@ -279,7 +295,9 @@ impl Partition {
             changed: LocalNotify::new(),
             linger_ended: LocalNotify::new(),
             watch: RefCell::default(),
-        })
+        });
+        partition.flush_if_awaited();
+        partition
     }
 
     /// Applies changed settings of the topic.

@@ -156,6 +156,8 @@ pub struct ServerConfig {
     pub inline_segment_writes: bool,
     /// `chiplog.journal`.
     pub journal: engine::journal::Setting,
+    /// `chiplog.durable.acks`.
+    pub has_durable_acks: bool,
     /// `chiplog.validation`: how thoroughly batches of clients are checked.
     pub validation: BatchValidationLevel,
 

@@ -421,6 +421,7 @@ fn build(
         kernel_interface: kernel_interface(v),
         inline_segment_writes: matches!(v.value("chiplog.segment.writes"), ConfigValue::Text(how) if how == "inline"),
         journal: journal(v),
+        has_durable_acks: v.flag("chiplog.durable.acks"),
         validation: validation(v),
         queued_max_request_bytes: unless_negative(v, "queued.max.request.bytes"),
         socket_request_max_bytes: v.count("socket.request.max.bytes"),

@@ -223,6 +223,7 @@ pub fn topic_settings(
         compression: topic.stored_compression(),
         flush_records: topic.whole("flush.messages"),
         flush_interval_ms: topic.whole("flush.ms"),
+        has_durable_acks: broker.fixed().has_durable_acks,
         file_delete_delay_ms: topic.whole("file.delete.delay.ms"),
         producer_expiration_ms: match broker.value("producer.id.expiration.ms") {
             ConfigValue::Whole(ms) => ms,

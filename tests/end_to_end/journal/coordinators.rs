@@ -1,4 +1,4 @@
-//! Shows: offset commits and transactions go through a journal, and survive a power loss there.
+//! Shows: with default settings, offset commits and transactions go through a journal, and survive a power loss there.
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +11,7 @@ use chiplog_tests::raw::{Body, Connection, FIND_COORDINATOR, PRODUCE};
 use chiplog_tests::state::{SOON, reach};
 use chiplog_tests::transactional::TransactionalProducer;
 
-use super::{DISK_BYTES, on};
+use super::{DISK_BYTES, with_defaults_on};
 use crate::pipelining::{OFFSET_COMMIT, commit, fetch as fetch_offset, offset_after};
 
 const TOPIC: &str = "results";
@@ -45,8 +45,7 @@ fn commits_and_transactions_survive_a_power_loss() {
     let Some(mut disk) = LoopDisk::mount_of("ext4", DISK_BYTES) else {
         return;
     };
-    let setup = on(&disk).set("num.shards", "1");
-    let mut node = Node::start_with(setup.set("log.flush.interval.messages", "1"));
+    let mut node = Node::start_with(with_defaults_on(&disk).set("num.shards", "1"));
     node.create_topic(TOPIC, 1);
     let producer = TransactionalProducer::initialise(&node, TRANSACTIONAL_ID);
     let (mut client, mut rounds) = (node.connect(), 0);

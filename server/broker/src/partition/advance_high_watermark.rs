@@ -1,7 +1,7 @@
 //! Advances the high watermark and completes the requests that waited for it: appends with acks=all, and fetches.
 //!
 //! The high watermark is the smallest log end of the in-sync replicas. It advances when the leader appends,
-//! when a follower fetches, and when the in-sync replicas change.
+//! when a follower fetches, when the in-sync replicas change, and when a leader without followers has synced its log.
 
 use std::time::Instant;
 
@@ -29,6 +29,7 @@ impl Partition {
         }
         self.changed.notify();
         self.log_writer.spare_completed.set(completed);
+        self.flush_if_awaited();
         result
     }
 
@@ -69,6 +70,7 @@ impl Partition {
         static LINES: LineLimit = LineLimit::few();
         if let Some(more) = LINES.due(&self.topic) {
             let reason = match leader.require_in_sync() {
+                Ok(()) if leader.needs_sync() => "the disk has not synced them",
                 Ok(()) => "followers that count as in sync have not fetched them",
                 Err(_) => "fewer replicas are in sync than min.insync.replicas",
             };

@@ -1,15 +1,17 @@
-//! Flushes a partition, as `flush.messages` and `flush.ms` require, and after a segment was closed.
+//! Flushes a partition, as `flush.messages`, `flush.ms` and `chiplog.durable.acks` require, and after a segment was closed.
 //!
 //! Each partition has its own task, which runs concurrently with its writes. Invariant: the task runs
-//! while `unflushed` is not empty.
+//! while `unflushed` is not empty, and while the leader of a usable log needs a sync.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use engine::append::AppendError;
 use engine::{LogFlushScope, PlannedLogFlush};
+use replication::Leader;
 use ring::event::first_of;
 
+use super::changes::UNKNOWN_BYTES;
 use super::stalled_disk::Kind;
 use super::task_states::Flusher;
 use super::{Partition, PartitionState};
@@ -33,6 +35,16 @@ impl Partition {
         self.start_flush_timer();
     }
 
+    /// Called after each change of the leader's state.
+    pub(super) fn flush_if_awaited(&self) {
+        let state = self.state.borrow();
+        let is_due = state.needs_sync() && state.log.get().is_some_and(|it| !it.is_offline());
+        drop(state);
+        if is_due && let Some(this) = self.this.upgrade() {
+            this.start_flushing();
+        }
+    }
+
     /// Flushes in the background until nothing is due by `flush.messages`, and no closed segment is
     /// left. Writes continue meanwhile. A flush covers the writes that were complete when it began.
     pub(super) fn start_flushing(self: &Rc<Self>) {
@@ -45,7 +57,7 @@ impl Partition {
     async fn flush_all_due(self: Rc<Self>) {
         while let Some(flush) = self.next_flush() {
             let began = ring::timer::latest();
-            let is_awaited = !self.state.borrow().unflushed.is_empty();
+            let is_awaited = self.state.borrow().is_flush_awaited();
             let (disk, flushed) = (flush.disk(), flush.run());
             let flushed = match is_awaited {
                 true => self.watch_disk(Kind::Flush, disk, flushed).await,
@@ -53,7 +65,7 @@ impl Partition {
             };
             node::metrics::record_flush(ring::timer::latest().saturating_duration_since(began));
             let flushed = self.state.borrow_mut().log.in_use().finish_flush(flushed);
-            let mut completed = 0;
+            let mut completed = self.commit_synced();
             while let Some(finished) = self.next_flushed(&flushed) {
                 completed += finished.done.len();
                 self.complete_write(finished, &flushed);
@@ -70,14 +82,34 @@ impl Partition {
             self.complete_write(finished, &offline);
         }
         self.state.borrow_mut().flusher = Flusher::Idle;
-        self.changed.notify();
+        self.commit_synced();
+    }
+
+    /// Completes the appends that have waited for the recovery point or a log that is now offline. Returns their number.
+    fn commit_synced(&self) -> usize {
+        self.update(|state, completed| {
+            let (needs_sync, log) = (state.needs_sync(), state.log.in_use());
+            let synced_end = log.recovery_point();
+            if needs_sync && log.is_offline() {
+                state.appends.fail_uncommitted(completed);
+            } else {
+                state.advance(UNKNOWN_BYTES, completed, |role| {
+                    role.leader_mut().map(|it| it.on_synced(synced_end));
+                });
+                // A repeated batch can be below the high watermark.
+                if let Some(leader) = state.role.leader() {
+                    state.appends.on_committed(leader, completed);
+                }
+            }
+            completed.len()
+        })
     }
 
     /// Waits for more appends to share the next flush, since its cost does not depend on their number.
     async fn linger(&self, completed: usize) {
         {
             let mut state = self.state.borrow_mut();
-            let waiting = state.unflushed.appends();
+            let waiting = state.appends_awaiting_flush();
             let enough = enough_to_flush(completed, waiting);
             if waiting >= enough {
                 return;
@@ -91,7 +123,7 @@ impl Partition {
 
     fn next_flush(&self) -> Option<PlannedLogFlush> {
         let mut state = self.state.borrow_mut();
-        let wanted = std::mem::take(&mut state.flush_wanted) || !state.unflushed.is_empty();
+        let wanted = std::mem::take(&mut state.flush_wanted) || state.is_flush_awaited();
         let log = state.log.in_use();
         let to = match wanted {
             true => LogFlushScope::WholeLog,
@@ -144,12 +176,25 @@ impl Partition {
 impl PartitionState {
     /// Whether enough appends wait for the next flush. If so, it begins.
     pub(super) fn try_end_linger(&mut self) -> bool {
-        let waiting = self.unflushed.appends();
+        let waiting = self.appends_awaiting_flush();
         let is_done = matches!(self.flusher, Flusher::Lingering(enough) if waiting >= enough);
         if is_done {
             self.flusher = Flusher::Busy;
         }
         is_done
+    }
+
+    fn needs_sync(&self) -> bool {
+        self.role.leader().is_some_and(Leader::needs_sync)
+    }
+
+    fn is_flush_awaited(&self) -> bool {
+        !self.unflushed.is_empty() || self.needs_sync()
+    }
+
+    fn appends_awaiting_flush(&self) -> usize {
+        let uncommitted = self.needs_sync().then(|| self.appends.uncommitted());
+        self.unflushed.appends() + uncommitted.unwrap_or(0)
     }
 }
 

@@ -77,6 +77,16 @@ impl PendingAppends {
         self.unwritten.is_empty()
     }
 
+    /// Whether one of the oldest unwritten appends, up to `count`, has acks=all.
+    pub(super) fn has_acks_all(&self, count: usize) -> bool {
+        (self.unwritten.iter().take(count)).any(|it| it.1.acks == Acks::All)
+    }
+
+    /// The number of appends that wait for the high watermark.
+    pub(super) fn uncommitted(&self) -> usize {
+        self.uncommitted.len()
+    }
+
     /// The log has queued the append with [`PendingAppends::next_token`].
     pub(super) fn on_queued(&mut self, wait: DelayedProduce, size: Option<ProducedRecordSetSize>) {
         self.unwritten.push_back((self.next_token, wait, size));
@@ -218,6 +228,11 @@ impl PendingAppends {
     pub(super) fn reject_uncommitted(&mut self, completed: &mut Completed) {
         self.rejected_by = None;
         self.complete_if(|_| true, Err(ErrorCode::NotLeaderOrFollower), completed);
+    }
+
+    /// The log is offline, so the sync for which they wait does not come.
+    pub(super) fn fail_uncommitted(&mut self, completed: &mut Completed) {
+        self.complete_if(|_| true, Err(ErrorCode::KafkaStorageError), completed);
     }
 
     /// The appends stay in the log's queue, and their results are dropped.

@@ -28,6 +28,7 @@ pub(super) fn role_of(
     metadata: &PartitionImage,
     high_watermark: Offset,
     log_end: Offset,
+    synced_end: Option<Offset>,
     min_insync_replicas: usize,
 ) -> ReplicaRole {
     let (epoch, leader) = (metadata.leader_epoch, metadata.leader);
@@ -40,6 +41,7 @@ pub(super) fn role_of(
         replicas: replicas_of(metadata),
         high_watermark,
         log_end,
+        synced_end,
         min_insync_replicas,
         now: ring::timer::now(),
     }))
@@ -222,7 +224,16 @@ impl PartitionState {
         // Their records may have been truncated, so a later leadership must not acknowledge them.
         self.appends.end_wait_for_new_leader(completed);
         let (high_watermark, min_insync) = (self.role.high_watermark(), self.min_insync_replicas);
-        let mut next = role_of(me, metadata, high_watermark, log_end, min_insync);
+        let log = self.log.in_use();
+        let synced_end = (log.config().has_durable_acks).then(|| log.recovery_point());
+        let mut next = role_of(
+            me,
+            metadata,
+            high_watermark,
+            log_end,
+            synced_end,
+            min_insync,
+        );
         if let Some(leader) = next.leader_mut() {
             update_live_brokers(leader, &self.live_brokers);
         }

@@ -1,5 +1,6 @@
 //! Tests one partition with a log on disk and metadata in memory, without sockets.
 
+mod durable_acks_tests;
 mod fetch_session_tests;
 mod rejection_tests;
 mod role_tests;

@@ -6,8 +6,10 @@
 use std::rc::Rc;
 
 use engine::append::AppendError;
+use engine::journal::Durability;
 use engine::{LogFlushScope, LogWriteResult, PlannedLogWrite};
 use protocol::ids::TimestampMs;
+use replication::Leader;
 
 use super::Partition;
 use super::stalled_disk::Kind;
@@ -46,7 +48,12 @@ impl Partition {
                 return Some(release);
             }
             if log.has_queued() {
-                return log.start_write_with(&self.log_writer.journals, now);
+                let syncs = state.role.leader().is_some_and(Leader::syncs_acks_all);
+                let needed = match syncs && state.appends.has_acks_all(usize::MAX) {
+                    true => Durability::Synced,
+                    false => Durability::Written,
+                };
+                return log.start_write_with(&self.log_writer.journals, needed, now);
             }
         }
         state.writer.end();
@@ -79,13 +86,13 @@ impl Partition {
             must_flush: log.flush_due() == Some(LogFlushScope::WholeLog),
         };
         let completable = state.unflushed.admit(finished);
-        if state.try_end_linger() {
-            self.linger_ended.notify();
-        }
         let due = !state.unflushed.is_empty() || state.log.in_use().flush_due().is_some();
         drop(state);
         if let Some(finished) = completable {
             self.complete_write(finished, &Ok(()));
+        }
+        if self.state.borrow_mut().try_end_linger() {
+            self.linger_ended.notify();
         }
         if due {
             self.start_flushing();
@@ -102,8 +109,14 @@ impl Partition {
         let now = ring::timer::now();
         self.update(|state, completed| {
             if flushed.is_ok() {
+                let has_acks_all = state.appends.has_acks_all(finished.done.len());
+                let synced_end = state.log.in_use().recovery_point();
                 state.advance(finished.bytes, completed, |role| {
                     if let Some(leader) = role.leader_mut() {
+                        leader.on_synced(synced_end);
+                        if has_acks_all {
+                            leader.on_acks_all(finished.log_end);
+                        }
                         // Writes before its election may be flushed after it.
                         leader.on_append(finished.log_end.max(leader.log_end()));
                     }

@@ -21,6 +21,8 @@ pub(super) const KEYS: &[ConfigKey] = &[
         "`inline` writes to ext4 and XFS on the shard's thread. That takes less CPU time, but a disk that stalls then stalls the node."),
     row("chiplog.journal", Text, Some("auto"), OneOf(&["auto", "on", "off"]), READ_ONLY,
         "Whether small batches of many partitions share one write and one sync: with `auto` not in a log directory that Kafka or an earlier release has used first."),
+    row("chiplog.durable.acks", Boolean, Some("true"), Any, READ_ONLY,
+        "Whether a leader that is the only in-sync replica syncs its log before it acknowledges `acks=all`. Set to false, it acknowledges from the page cache, as Kafka does."),
     row("chiplog.fast.failover", Boolean, Some("true"), Any, READ_ONLY,
         "Whether a node that has ended or is unreachable is replaced before its timeouts are over. Set to false, only Kafka's timers apply to this node, and it does not probe others."),
     row("chiplog.validation", Text, Some("strict"), OneOf(&["none", "relaxed", "strict"]), READ_ONLY,

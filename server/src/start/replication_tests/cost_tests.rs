@@ -36,7 +36,8 @@ struct Client {
 
 impl Client {
     fn start() -> Client {
-        Client::of(TestNode::alone(MANY, &[("num.shards", "2")]))
+        let settings = [("num.shards", "2"), ("chiplog.durable.acks", "false")];
+        Client::of(TestNode::alone(MANY, &settings))
     }
 
     fn of(node: impl Future<Output = TestNode>) -> Client {
