@@ -62,6 +62,7 @@ pub struct Log {
     pub(crate) in_flight: Option<Box<InFlightWrite>>,
     pub(crate) journaling: Journaling,
     pub(crate) has_lost_journal: bool,
+    pub(crate) has_lost_synced_journal: bool,
     /// It is shorter than it was, and has neither skipped those offsets nor left them to other replicas.
     pub(crate) lost_end: Option<crate::lost_end::LostEnd>,
     pub(crate) write_rate: WriteRate,
@@ -103,6 +104,10 @@ pub(crate) struct UnflushedLogFiles {
     pub(crate) new_names: bool,
     /// A journal's marker was created or removed, for which only the directory needs a sync.
     pub(crate) marker_changed: bool,
+    /// The recovery point was raised to this log start without a sync, so a power loss may shorten the segment before it.
+    pub(crate) deleted_unsynced: Option<Offset>,
+    /// The last flush could not begin, and that was logged.
+    pub(crate) is_retrying: bool,
 }
 
 impl Log {
@@ -168,7 +173,9 @@ impl Log {
             return false;
         }
         (self.log_start, self.is_start_guessed) = (offset, false);
-        self.recovery_point = self.recovery_point.max(offset);
+        if self.recovery_point < offset {
+            (self.recovery_point, self.flush.deleted_unsynced) = (offset, Some(offset));
+        }
         self.has_trimmed_epochs |= self.epochs.truncate_from_start(offset);
         self.release_remote_part();
         true
@@ -304,6 +311,11 @@ impl Log {
     /// Whether it was opened without records that a damaged or missing journal may have had.
     pub fn has_lost_journal(&self) -> bool {
         self.has_lost_journal
+    }
+
+    /// Whether a power loss cannot explain that.
+    pub fn has_lost_synced_journal(&self) -> bool {
+        self.has_lost_synced_journal
     }
 
     /// Whether appends wait for a write.

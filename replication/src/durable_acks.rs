@@ -15,6 +15,15 @@ pub(crate) struct DurableAcks {
 }
 
 impl DurableAcks {
+    /// For a leader that has committed what it could of its log. Those records may have been acknowledged, so they are
+    /// not hidden until a sync. Only the response to a producer that repeats one of them waits for it.
+    pub(crate) fn new(log_end: Offset, synced_end: Offset) -> DurableAcks {
+        DurableAcks {
+            required_end: log_end,
+            synced_end,
+        }
+    }
+
     pub(crate) fn needs_sync(&self) -> bool {
         self.synced_end < self.required_end
     }

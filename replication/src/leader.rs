@@ -83,11 +83,7 @@ impl Leader {
             min_insync_replicas: election.min_insync_replicas,
             is_alone: false,
             compares_broker_epochs: true,
-            // Producers repeat the batches of earlier epochs.
-            durable_acks: election.synced_end.map(|synced_end| DurableAcks {
-                required_end: election.log_end,
-                synced_end,
-            }),
+            durable_acks: None,
             isr: IsrState::new(isr, partition_epoch),
             followers: followers
                 .map(|broker| {
@@ -97,6 +93,8 @@ impl Leader {
                 .collect(),
         };
         leader.advance();
+        leader.durable_acks =
+            (election.synced_end).map(|it| DurableAcks::new(election.log_end, it));
         leader
     }
 
@@ -130,7 +128,8 @@ impl Leader {
     /// Whether records with acks=all are committed only when the leader has synced them.
     #[inline]
     pub fn syncs_acks_all(&self) -> bool {
-        self.durable_acks.is_some() && self.isr.committed().iter().all(|it| *it == self.me)
+        let is_in_sync = |it: &FollowerProgress| self.isr().contains(&it.broker);
+        self.durable_acks.is_some() && !self.followers.iter().any(is_in_sync)
     }
 
     /// Whether the caller has to sync the log, and to report that with [`Leader::on_synced`].
@@ -926,14 +925,14 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_without_followers_syncs_what_is_not_committed() {
+    fn a_new_leader_without_followers_commits_its_log_and_syncs_it() {
         let mut leader = durable(&[ME], 0, 9).leader;
         assert_eq!(
             (leader.high_watermark(), leader.needs_sync()),
-            (Offset(5), true)
+            (Offset(9), true)
         );
         assert_eq!(leader.outcome(Offset(5)), None, "a repeated batch");
-        assert_eq!(leader.on_synced(Offset(9)), Some(Offset(9)));
+        assert_eq!(leader.on_synced(Offset(9)), None);
         assert_eq!(leader.outcome(Offset(5)), Some(Ok(())));
     }
 }

@@ -164,10 +164,14 @@ impl Log {
     /// Takes back a flush that ran.
     pub fn finish_flush(&mut self, flushed: LogFlushResult) -> Result<(), AppendError> {
         self.flush.in_flight = None;
+        let was_retrying = std::mem::take(&mut self.flush.is_retrying);
         match flushed.outcome {
             Ok(()) => {}
             Err(LogFlushError::NotBegun(error)) => {
-                tracing::warn!(partition = %self.topic_partition, %error, "flush could not start; it will be retried");
+                if !was_retrying {
+                    tracing::warn!(partition = %self.topic_partition, %error, "flush could not start; it will be retried");
+                }
+                self.flush.is_retrying = true;
                 let newer = std::mem::replace(&mut self.flush.unsynced, flushed.sealed);
                 self.flush.unsynced.extend(newer);
                 self.flush.new_names |= flushed.names;
@@ -186,6 +190,9 @@ impl Log {
         // A truncation may have lowered the log end meanwhile.
         let reached = flushed.recovery_point.min(self.log_end);
         self.recovery_point = self.recovery_point.max(reached);
+        self.flush
+            .deleted_unsynced
+            .take_if(|it| *it <= flushed.recovery_point);
         self.extend_recovery_point();
         flushed
             .sealed

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 /// The time after which a log tries again to create a marker.
 const ATTACH_RETRY_MS: i64 = 60_000;
-/// The consecutive writes that need the other kind of journal, after which a log changes to it.
+/// A log changes to the other kind of journal when this many more of its last writes have needed that one.
 const WRITES_TO_CHANGE_KIND: u8 = 16;
 
 /// A log's part in journals.
@@ -57,8 +57,8 @@ impl Journaling {
     pub(crate) fn kind_for(&mut self, needed: Durability) -> Durability {
         let present = self.attachment().map_or(needed, |it| it.durability);
         self.writes_of_other_kind = match present == needed {
-            true => 0,
-            false => self.writes_of_other_kind.saturating_add(1),
+            true => self.writes_of_other_kind.saturating_sub(1),
+            false => (self.writes_of_other_kind + 1).min(WRITES_TO_CHANGE_KIND),
         };
         match self.writes_of_other_kind < WRITES_TO_CHANGE_KIND {
             true => present,
@@ -141,7 +141,8 @@ impl Log {
             attachment: self.journaling.attachment().expect("it is attached"),
             position: active.file.end(),
             offset: self.log_end,
-            is_flushed: self.recovery_point == self.log_end,
+            is_flushed: self.recovery_point == self.log_end
+                && self.flush.deleted_unsynced.is_none(),
             is_kept: active.tail.admit(batches.bytes),
             batches,
         };
@@ -162,7 +163,8 @@ impl Log {
         match attached {
             None => {}
             Some(Ok(attached)) => {
-                (own.attached, self.flush.marker_changed) = (Some(attached), true)
+                (own.attached, self.flush.marker_changed) = (Some(attached), true);
+                own.writes_of_other_kind = 0;
             }
             Some(Err(error)) => {
                 tracing::warn!(%error, "a log cannot use the journal; trying again in a minute");
@@ -183,7 +185,9 @@ impl Log {
 
     /// The entries of a synced journal count once all records before them are durable.
     pub(super) fn extend_recovery_point(&mut self) {
-        if self.journaling.synced.contains(&self.recovery_point) {
+        if self.journaling.synced.contains(&self.recovery_point)
+            && self.flush.deleted_unsynced.is_none()
+        {
             self.recovery_point = self.journaling.synced.end;
         }
     }

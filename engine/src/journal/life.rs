@@ -147,10 +147,16 @@ impl Life {
 impl Keeper {
     fn run(self) {
         self.life().publish(None);
+        let mut last_error = None;
         loop {
             let limits = Limits::of(self.durability);
             match Writer::create(&self.health, self.durability, limits) {
-                Ok(writer) => self.use_and_remove(writer),
+                Ok(writer) => {
+                    last_error = None;
+                    self.use_and_remove(writer);
+                }
+                // A disk that is too small stays so.
+                Err(error) if last_error.replace(error.kind()) == Some(error.kind()) => {}
                 Err(error) => self.warn(&error),
             }
             if self.health.failure().is_some() || !self.life().pause(RETRY_DELAY) {
@@ -282,7 +288,7 @@ impl Keeper {
     fn warn(&self, error: &dyn std::fmt::Display) {
         tracing::warn!(
             directory = %self.health.journals.directory().display(), %error,
-            "cannot use a journal, so small batches take more time; trying again in a minute"
+            "cannot use a journal, so small batches take more time; trying again each minute"
         );
     }
 

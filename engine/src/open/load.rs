@@ -16,6 +16,7 @@ use crate::disk::atomic_file;
 use crate::journal::replay::markers_in;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::{Log, LogSegments, ProducerSnapshotFileOffsets, UnflushedLogFiles};
+use crate::lost_end::Extent;
 use crate::lost_end::checkpoints::CheckpointedEnd;
 use crate::open::active_segment::{last_time_entry_matches, open_active};
 use crate::open::error::LogOpenError;
@@ -134,6 +135,9 @@ impl Log {
         }
         log.has_lost_journal = leftover_files::remove_markers(&log, &markers)
             .map_err(LogOpenError::at(&log.directory))?;
+        let is_unexplained = log.lost_end.is_some_and(|it| it.extent == Extent::Unknown);
+        log.has_lost_synced_journal =
+            log.has_lost_journal && (is_unexplained || log.config.flush_records <= 1);
         if (log.health.journals.disk()).is_some_and(|it| it != log.disk()) {
             tracing::info!(directory = %log.directory.display(), "this log uses no journal, since it is on another file system than its log directory");
         }
@@ -254,6 +258,7 @@ impl LogLoader {
             in_flight: None,
             journaling: Default::default(),
             has_lost_journal: false,
+            has_lost_synced_journal: false,
             lost_end,
             write_rate: Default::default(),
             next_segment: None,
@@ -340,10 +345,9 @@ impl LogLoader {
             recovered.cloned().collect()
         });
         UnflushedLogFiles {
-            in_flight: None,
             unsynced: unsynced.unwrap_or_default(),
             new_names: self.created_files || self.recovered_from.is_some(),
-            marker_changed: false,
+            ..UnflushedLogFiles::default()
         }
     }
 

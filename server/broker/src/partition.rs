@@ -213,6 +213,8 @@ struct PartitionState {
     cleaner: Cleaner,
     /// `flush.ms` has passed since a write.
     flush_wanted: bool,
+    /// A flush could not begin, and a timer repeats it.
+    awaits_flush_retry: bool,
     /// See [`Partition::release_space`].
     release_wanted: bool,
     /// A timer for `flush.ms` is running.
@@ -246,19 +248,14 @@ impl Partition {
         let high_watermark = opening.high_watermark.unwrap_or(start).clamp(start, end);
         let min_insync_replicas = settings.min_insync_replicas;
         let counters = TopicCounters::of(key.topic_id);
-        // After a crash the recovery point is older than the last sync. Records that were acknowledged must not be
-        // hidden until the next one, so only the response to a repeated batch waits for it.
-        let all_synced = log.config().has_durable_acks.then_some(end);
-        let mut role = role::role_of(
+        let role = role::role_of(
             me,
             metadata,
             high_watermark,
             end,
-            all_synced,
+            role::synced_end(&log),
             min_insync_replicas,
         );
-        role.leader_mut()
-            .map(|it| it.on_synced(log.recovery_point()));
         let state = PartitionState {
             log: PartitionLogHolder::new(log),
             role,
@@ -277,6 +274,7 @@ impl Partition {
             flusher: Flusher::default(),
             cleaner: Cleaner::default(),
             flush_wanted: false,
+            awaits_flush_retry: false,
             release_wanted: false,
             flush_timer: false,
             moving: false,

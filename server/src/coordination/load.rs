@@ -43,6 +43,8 @@ fn damaged(offset: Offset, reason: impl ToString) -> CoordinatorLoadError {
 pub async fn replay<C: HostedCoordinatorStateMachine>(
     driver: &Rc<CoordinatorDriver<C>>,
 ) -> Result<u64, CoordinatorLoadError> {
+    // A transaction must not be completed by a record that a power loss can still remove.
+    driver.partition.wait_for_sync().await;
     let mut loading = CoordinatorLoader {
         driver,
         next: Offset::ZERO,

@@ -87,7 +87,7 @@ pub(super) fn note_log_ends(
         let is_without_reboot = last_run.without_reboot.contains(&directory);
         // An ordinary power loss leaves gaps in a journal that is not synced.
         let has_lost_journal =
-            log.has_lost_journal() && (is_without_reboot || log.config().flush_records <= 1);
+            log.has_lost_synced_journal() || log.has_lost_journal() && is_without_reboot;
         let found = FoundLog {
             end,
             committed: (node.directories.initial_high_watermark(log)).filter(|it| *it > end),

@@ -63,6 +63,16 @@ fn a_synced_entry_needs_no_flush() {
 }
 
 #[test]
+fn deleting_unsynced_records_spares_the_next_entry_no_flush() {
+    let (mut world, mut shard) = with_pending("synced");
+    shard.turn(&mut world, |_| false).unwrap();
+    let end = shard.logs[0].log_end_offset();
+    assert!(shard.logs[0].advance_log_start(end));
+    shard.turn(&mut world, |_| true).unwrap();
+    assert_eq!(shard.logs[0].recovery_point(), end);
+}
+
+#[test]
 fn one_write_takes_the_entries_of_two_shards() {
     let world = &mut World::new();
     let mut shard = Shard::start(world, &["large", "written"]).unwrap();

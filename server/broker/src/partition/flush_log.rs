@@ -1,7 +1,7 @@
 //! Flushes a partition, as `flush.messages`, `flush.ms` and `chiplog.durable.acks` require, and after a segment was closed.
 //!
 //! Each partition has its own task, which runs concurrently with its writes. Invariant: the task runs
-//! while `unflushed` is not empty, and while the leader of a usable log needs a sync.
+//! while `unflushed` is not empty, and while the leader of a usable log needs a sync, except between two attempts.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use engine::{LogFlushScope, PlannedLogFlush};
 use replication::Leader;
 use ring::event::first_of;
 
+use super::advance_high_watermark::Completed;
 use super::changes::UNKNOWN_BYTES;
 use super::stalled_disk::Kind;
 use super::task_states::Flusher;
@@ -38,7 +39,9 @@ impl Partition {
     /// Called after each change of the leader's state.
     pub(super) fn flush_if_awaited(&self) {
         let state = self.state.borrow();
-        let is_due = state.needs_sync() && state.log.get().is_some_and(|it| !it.is_offline());
+        let is_due = state.needs_sync()
+            && !state.awaits_flush_retry
+            && state.log.get().is_some_and(|it| !it.is_offline());
         drop(state);
         if is_due && let Some(this) = self.this.upgrade() {
             this.start_flushing();
@@ -71,10 +74,10 @@ impl Partition {
                 self.complete_write(finished, &flushed);
             }
             if flushed.is_err() && !self.is_offline() {
-                ring::timer::sleep(RETRY_DELAY).await;
-            } else {
-                self.linger(completed).await;
+                self.retry_flush_later();
+                break;
             }
+            self.linger(completed).await;
         }
         // An offline log is not flushed any more. Fails the appends that still wait for a flush.
         let offline = Err(AppendError::Offline("its log directory failed".to_owned()));
@@ -85,21 +88,41 @@ impl Partition {
         self.commit_synced();
     }
 
+    /// The partition can be closed meanwhile, since deleting it may be what frees the space.
+    fn retry_flush_later(self: &Rc<Self>) {
+        if std::mem::replace(&mut self.state.borrow_mut().awaits_flush_retry, true) {
+            return;
+        }
+        let this = Rc::downgrade(self);
+        ring::spawn(async move {
+            ring::timer::sleep(RETRY_DELAY).await;
+            if let Some(this) = this.upgrade() {
+                this.state.borrow_mut().awaits_flush_retry = false;
+                this.flush_if_due();
+                this.update(|state, completed| state.fail_if_never_synced(completed));
+            }
+        });
+    }
+
+    /// Waits until the records that a leader without followers has found in its log are synced, or that has failed.
+    pub async fn wait_for_sync(&self) {
+        self.wait_until(|state| !state.needs_sync() || state.flusher == Flusher::Idle)
+            .await;
+    }
+
     /// Completes the appends that have waited for the recovery point or a log that is now offline. Returns their number.
     fn commit_synced(&self) -> usize {
         self.update(|state, completed| {
-            let (needs_sync, log) = (state.needs_sync(), state.log.in_use());
-            let synced_end = log.recovery_point();
-            if needs_sync && log.is_offline() {
-                state.appends.fail_uncommitted(completed);
-            } else {
+            state.fail_if_never_synced(completed);
+            let log = state.log.in_use();
+            if let Some(synced_end) = (!log.is_offline()).then(|| log.recovery_point()) {
                 state.advance(UNKNOWN_BYTES, completed, |role| {
                     role.leader_mut().map(|it| it.on_synced(synced_end));
                 });
-                // A repeated batch can be below the high watermark.
-                if let Some(leader) = state.role.leader() {
-                    state.appends.on_committed(leader, completed);
-                }
+            }
+            // A repeated batch can be below the high watermark.
+            if let Some(leader) = state.role.leader() {
+                state.appends.on_committed(leader, completed);
             }
             completed.len()
         })
@@ -186,6 +209,12 @@ impl PartitionState {
 
     fn needs_sync(&self) -> bool {
         self.role.leader().is_some_and(Leader::needs_sync)
+    }
+
+    fn fail_if_never_synced(&mut self, completed: &mut Completed) {
+        if self.needs_sync() && self.log.get().is_some_and(|it| it.is_offline()) {
+            self.appends.fail_uncommitted(completed);
+        }
     }
 
     fn is_flush_awaited(&self) -> bool {

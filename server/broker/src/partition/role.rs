@@ -47,6 +47,11 @@ pub(super) fn role_of(
     }))
 }
 
+/// See [`MakeLeaderParams::synced_end`].
+pub(super) fn synced_end(log: &Log) -> Option<Offset> {
+    (log.config().has_durable_acks).then(|| log.recovery_point())
+}
+
 fn update_live_brokers(leader: &mut Leader, live: &[(BrokerId, BrokerEpoch)]) {
     leader.on_brokers_change(|broker| {
         let known = live.iter().find(|(id, _)| *id == broker);
@@ -224,8 +229,7 @@ impl PartitionState {
         // Their records may have been truncated, so a later leadership must not acknowledge them.
         self.appends.end_wait_for_new_leader(completed);
         let (high_watermark, min_insync) = (self.role.high_watermark(), self.min_insync_replicas);
-        let log = self.log.in_use();
-        let synced_end = (log.config().has_durable_acks).then(|| log.recovery_point());
+        let synced_end = synced_end(self.log.in_use());
         let mut next = role_of(
             me,
             metadata,
