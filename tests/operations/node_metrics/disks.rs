@@ -57,7 +57,7 @@ fn a_journal_is_counted_while_it_is_used() {
     let [size, used, pending, entries] = reach("pending bytes", SOON, || {
         Some(figures()).filter(|it| !it.contains(&0))
     });
-    assert!(size == 32 << 20 && used < size && pending < size);
+    assert!(size == 64 << 20 && used < size && pending < size);
     load.stop();
     reach("the segments have all batches", SOON, || {
         matches!(figures(), [kept, 0, 0, more] if kept == size && more >= entries).then_some(())
