@@ -6,8 +6,9 @@
 
 use protocol::ids::Offset;
 
+/// What a leader has to sync, and has synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct DurableAcks {
+pub struct DurableAcks {
     /// The end of the last record that may have been sent with acks=all.
     pub(crate) required_end: Offset,
     /// The records below it are on the leader's device.
@@ -15,11 +16,11 @@ pub(crate) struct DurableAcks {
 }
 
 impl DurableAcks {
-    /// For a leader that has committed what it could of its log. Those records may have been acknowledged, so they are
-    /// not hidden until a sync. Only the response to a producer that repeats one of them waits for it.
-    pub(crate) fn new(log_end: Offset, synced_end: Offset) -> DurableAcks {
+    /// For a broker that begins to lead. The records that it finds may have been acknowledged, so they are not hidden
+    /// until a sync. Only the response to a producer that repeats one of them waits for it.
+    pub fn new(synced_end: Offset) -> DurableAcks {
         DurableAcks {
-            required_end: log_end,
+            required_end: Offset::ZERO,
             synced_end,
         }
     }

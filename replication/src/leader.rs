@@ -38,8 +38,8 @@ pub struct MakeLeaderParams<'a> {
     pub high_watermark: Offset,
     /// The end of the leader's log.
     pub log_end: Offset,
-    /// The end of the records that are on the leader's device; `None` without `chiplog.durable.acks`.
-    pub synced_end: Option<Offset>,
+    /// `None` without `chiplog.durable.acks`. A leader that is elected again keeps [its own](Leader::durable_acks).
+    pub durable_acks: Option<DurableAcks>,
     /// The topic's `min.insync.replicas`.
     pub min_insync_replicas: usize,
     /// When the epoch begins; in-sync followers count as caught up at this time.
@@ -83,7 +83,7 @@ impl Leader {
             min_insync_replicas: election.min_insync_replicas,
             is_alone: false,
             compares_broker_epochs: true,
-            durable_acks: None,
+            durable_acks: election.durable_acks,
             isr: IsrState::new(isr, partition_epoch),
             followers: followers
                 .map(|broker| {
@@ -93,8 +93,7 @@ impl Leader {
                 .collect(),
         };
         leader.advance();
-        leader.durable_acks =
-            (election.synced_end).map(|it| DurableAcks::new(election.log_end, it));
+        leader.on_acks_all(election.log_end);
         leader
     }
 
@@ -123,6 +122,11 @@ impl Leader {
         let was_needed = durable.needs_sync();
         durable.synced_end = synced_end;
         was_needed.then(|| self.advance())?
+    }
+
+    /// What it has to sync.
+    pub fn durable_acks(&self) -> Option<DurableAcks> {
+        self.durable_acks
     }
 
     /// Whether records with acks=all are committed only when the leader has synced them.
@@ -516,7 +520,7 @@ mod tests {
                 replicas: replicas(isr, 0),
                 high_watermark: Offset(committed),
                 log_end: Offset(end),
-                synced_end: None,
+                durable_acks: None,
                 min_insync_replicas,
                 now,
             });
@@ -612,7 +616,7 @@ mod tests {
             },
             high_watermark: Offset(0),
             log_end: Offset(5),
-            synced_end: None,
+            durable_acks: None,
             min_insync_replicas: 2,
             now: Instant::now(),
         });
@@ -883,7 +887,7 @@ mod tests {
             replicas: replicas(isr, 0),
             high_watermark: Offset(5),
             log_end: Offset(log_end),
-            synced_end: Some(Offset(synced_end)),
+            durable_acks: Some(DurableAcks::new(Offset(synced_end))),
             min_insync_replicas: 1,
             now,
         });

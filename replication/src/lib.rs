@@ -42,6 +42,7 @@ pub mod role;
 pub mod role_change_effects;
 pub mod throttle;
 
+pub use durable_acks::DurableAcks;
 pub use follower::{AfterFetch, Follower, FollowerFetchPosition, LeaderFetchResult};
 pub use follower_progress::ValidatedFollowerFetch;
 pub use isr::{CommittedIsr, IsrProposal};

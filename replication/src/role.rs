@@ -150,7 +150,7 @@ mod tests {
             },
             high_watermark: end,
             log_end: end,
-            synced_end: None,
+            durable_acks: None,
             min_insync_replicas: 1,
             now: Instant::now(),
         };

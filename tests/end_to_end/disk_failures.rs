@@ -136,6 +136,8 @@ fn reserved_blocks_are_given_back_after(fill: fn(fs::File)) -> io::Result<()> {
     };
     let setup = Setup::new()
         .of(Target::Chiplog)
+        // Only a fast log reserves blocks.
+        .set("chiplog.durable.acks", "false")
         .set("log.segment.bytes", &(8 * MIB).to_string())
         .set("log.dirs", &disk.log_directory().display().to_string());
     let node = Node::start_with(setup);

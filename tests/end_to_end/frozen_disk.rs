@@ -91,6 +91,8 @@ fn a_frozen_disk_delays_only_its_own_appends() -> io::Result<()> {
         return Ok(());
     };
     let setup = setup(&disk)
+        // Hundreds of appends to the other disk must end before those to the frozen one time out.
+        .set("chiplog.durable.acks", "false")
         .set("replica.high.watermark.checkpoint.interval.ms", "100")
         .set("log.initial.task.delay.ms", "0")
         .set("log.retention.check.interval.ms", "100");

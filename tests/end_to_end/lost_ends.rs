@@ -94,8 +94,7 @@ fn a_power_loss_needs_no_operator() {
     let Some(mut disk) = LoopDisk::mount() else {
         return;
     };
-    let setup = setup().set("chiplog.durable.acks", "false");
-    let mut node = written(setup.set("log.dirs", disk.log_directory().to_str().unwrap()));
+    let mut node = written(setup().set("log.dirs", disk.log_directory().to_str().unwrap()));
     wait_for_checkpoint(&disk.log_directory());
     disk.sync();
     disk.lose_power();
@@ -214,6 +213,8 @@ fn setup() -> Setup {
     crate::transactions::setup()
         .of(Target::Chiplog)
         .set("node.id", "1")
+        // A recovery checks only the records that are not synced.
+        .set("chiplog.durable.acks", "false")
         .set("replica.high.watermark.checkpoint.interval.ms", "100")
 }
 

@@ -41,7 +41,12 @@ fn assert_no_space_is_lost(file_system: &str, reserves: Reserves) {
         });
     };
     let directory = disk.log_directory().display().to_string();
-    let mut node = Node::start_with(Setup::new().of(Target::Chiplog).set("log.dirs", &directory));
+    let setup = Setup::new()
+        .of(Target::Chiplog)
+        // Only a fast log reserves blocks.
+        .set("chiplog.durable.acks", "false")
+        .set("log.dirs", &directory);
+    let mut node = Node::start_with(setup);
     wait_for_reserve(0);
     let available_at_first = disk.available_bytes();
     let mut written = 0;

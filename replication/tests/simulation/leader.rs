@@ -86,7 +86,7 @@ impl Broker {
                 true => high_watermark,
                 false => log_end,
             },
-            synced_end: None,
+            durable_acks: None,
             min_insync_replicas: match self.lacks(Fault::CommitsBelowMinInsync) {
                 true => 1,
                 false => min_insync_replicas,

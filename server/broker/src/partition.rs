@@ -253,7 +253,7 @@ impl Partition {
             metadata,
             high_watermark,
             end,
-            role::synced_end(&log),
+            role::durable_acks(&log),
             min_insync_replicas,
         );
         let state = PartitionState {

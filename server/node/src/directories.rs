@@ -463,9 +463,10 @@ impl LogDirectories {
                 |log: &PartitionCheckpointOffsets| Some((log.partition.clone(), offset(log)?));
             here.chain(&unopened).filter_map(entry).collect()
         };
+        // A log start raises the recovery point without a sync, so only the start explains a log that ends below it.
+        directory.write_log_start_offsets(&offsets(|log| log.log_start))?;
         directory.write_recovery_points(&offsets(|log| Some(log.recovery_point)))?;
         directory.write_high_watermarks(&offsets(|log| Some(log.high_watermark)))?;
-        directory.write_log_start_offsets(&offsets(|log| log.log_start))?;
         directory.write_cleaned(&offsets(|log| log.cleaned_to))
     }
 

@@ -17,6 +17,8 @@ use broker::shard::messaging::{Responder, ShardRequest};
 
 /// How long the controlled shutdown waits for the followers to fetch the last appends, and then the high watermark.
 const FETCHED_WITHIN: Duration = Duration::from_millis(500);
+/// How long it waits before that for the sync of a leader without followers.
+const SYNCED_WITHIN: Duration = Duration::from_secs(3);
 /// How long appends wait for another leader after that. The controller may be unavailable.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 const LOOK_INTERVAL: Duration = Duration::from_millis(2);
@@ -57,10 +59,11 @@ impl ShardRequest for PauseAppendsShardRequest {
 }
 
 async fn wait_until_committed(paused: &[Rc<Partition>]) {
-    if let partitions @ 1.. = wait_while(paused, Partition::has_uncommitted).await {
+    wait_while(paused, Partition::awaits_sync, SYNCED_WITHIN).await;
+    if let partitions @ 1.. = wait_while(paused, Partition::has_uncommitted, FETCHED_WITHIN).await {
         tracing::warn!(
             partitions,
-            "ending leaderships with uncommitted records: an in-sync replica has not fetched them in {} ms",
+            "ending leaderships with uncommitted records: an in-sync replica has not fetched them in {} ms, or the disk has not synced them",
             FETCHED_WITHIN.as_millis()
         );
     }
@@ -69,7 +72,9 @@ async fn wait_until_committed(paused: &[Rc<Partition>]) {
 async fn send_high_watermarks(paused: &[Rc<Partition>]) {
     let unsent = paused.iter().filter(|it| it.has_unsent_high_watermark());
     unsent.for_each(|it| it.wake_fetches());
-    if let partitions @ 1.. = wait_while(paused, Partition::has_unsent_high_watermark).await {
+    if let partitions @ 1.. =
+        wait_while(paused, Partition::has_unsent_high_watermark, FETCHED_WITHIN).await
+    {
         tracing::warn!(
             partitions,
             "an in-sync replica has not fetched the high watermark in {} ms: if it is elected, it hides the last \
@@ -79,9 +84,13 @@ async fn send_high_watermarks(paused: &[Rc<Partition>]) {
     }
 }
 
-/// Returns the number of partitions that are still pending after [`FETCHED_WITHIN`].
-async fn wait_while(paused: &[Rc<Partition>], is_pending: fn(&Partition) -> bool) -> usize {
-    let deadline = ring::timer::now() + FETCHED_WITHIN;
+/// Returns the number of partitions that are still pending after `limit`.
+async fn wait_while(
+    paused: &[Rc<Partition>],
+    is_pending: fn(&Partition) -> bool,
+    limit: Duration,
+) -> usize {
+    let deadline = ring::timer::now() + limit;
     loop {
         let pending = paused.iter().filter(|it| is_pending(it)).count();
         if pending == 0 || ring::timer::now() >= deadline {

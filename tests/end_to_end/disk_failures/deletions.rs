@@ -20,6 +20,8 @@ fn reserved_blocks_have_one_limit_and_return_when_their_topic_is_deleted() -> io
     let setup = Setup::new()
         .of(Target::Chiplog)
         .set("num.shards", "2")
+        // Only a fast log reserves blocks.
+        .set("chiplog.durable.acks", "false")
         .set("log.segment.bytes", &(256 * MIB).to_string())
         .set("log.segment.delete.delay.ms", "3600000")
         .set("log.dirs", &disk.log_directory().display().to_string());

@@ -39,9 +39,7 @@ impl Partition {
     /// Called after each change of the leader's state.
     pub(super) fn flush_if_awaited(&self) {
         let state = self.state.borrow();
-        let is_due = state.needs_sync()
-            && !state.awaits_flush_retry
-            && state.log.get().is_some_and(|it| !it.is_offline());
+        let is_due = state.awaits_sync() && !state.awaits_flush_retry;
         drop(state);
         if is_due && let Some(this) = self.this.upgrade() {
             this.start_flushing();
@@ -104,10 +102,14 @@ impl Partition {
         });
     }
 
-    /// Waits until the records that a leader without followers has found in its log are synced, or that has failed.
+    /// Whether this node leads without followers, and its usable log has records with acks=all that are not synced.
+    pub fn awaits_sync(&self) -> bool {
+        self.state.borrow().awaits_sync()
+    }
+
+    /// Waits while [`Partition::awaits_sync`].
     pub async fn wait_for_sync(&self) {
-        self.wait_until(|state| !state.needs_sync() || state.flusher == Flusher::Idle)
-            .await;
+        self.wait_until(|state| !state.awaits_sync()).await;
     }
 
     /// Completes the appends that have waited for the recovery point or a log that is now offline. Returns their number.
@@ -209,6 +211,10 @@ impl PartitionState {
 
     fn needs_sync(&self) -> bool {
         self.role.leader().is_some_and(Leader::needs_sync)
+    }
+
+    fn awaits_sync(&self) -> bool {
+        self.needs_sync() && self.log.get().is_some_and(|it| !it.is_offline())
     }
 
     fn fail_if_never_synced(&mut self, completed: &mut Completed) {

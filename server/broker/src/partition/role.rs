@@ -12,7 +12,8 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::role_change_effects::ReplicaRoleKind;
 use replication::{
-    AfterFetch, AssignedReplicasAndIsr, Follower, Leader, MakeLeaderParams, ReplicaRole,
+    AfterFetch, AssignedReplicasAndIsr, DurableAcks, Follower, Leader, MakeLeaderParams,
+    ReplicaRole,
 };
 
 use super::advance_high_watermark::Completed;
@@ -28,7 +29,7 @@ pub(super) fn role_of(
     metadata: &PartitionImage,
     high_watermark: Offset,
     log_end: Offset,
-    synced_end: Option<Offset>,
+    durable_acks: Option<DurableAcks>,
     min_insync_replicas: usize,
 ) -> ReplicaRole {
     let (epoch, leader) = (metadata.leader_epoch, metadata.leader);
@@ -41,15 +42,15 @@ pub(super) fn role_of(
         replicas: replicas_of(metadata),
         high_watermark,
         log_end,
-        synced_end,
+        durable_acks,
         min_insync_replicas,
         now: ring::timer::now(),
     }))
 }
 
-/// See [`MakeLeaderParams::synced_end`].
-pub(super) fn synced_end(log: &Log) -> Option<Offset> {
-    (log.config().has_durable_acks).then(|| log.recovery_point())
+/// For a broker that begins to lead this log.
+pub(super) fn durable_acks(log: &Log) -> Option<DurableAcks> {
+    (log.config().has_durable_acks).then(|| DurableAcks::new(log.recovery_point()))
 }
 
 fn update_live_brokers(leader: &mut Leader, live: &[(BrokerId, BrokerEpoch)]) {
@@ -229,13 +230,14 @@ impl PartitionState {
         // Their records may have been truncated, so a later leadership must not acknowledge them.
         self.appends.end_wait_for_new_leader(completed);
         let (high_watermark, min_insync) = (self.role.high_watermark(), self.min_insync_replicas);
-        let synced_end = synced_end(self.log.in_use());
+        let new = durable_acks(self.log.in_use());
+        let durable_acks = self.role.leader().map_or(new, Leader::durable_acks);
         let mut next = role_of(
             me,
             metadata,
             high_watermark,
             log_end,
-            synced_end,
+            durable_acks,
             min_insync,
         );
         if let Some(leader) = next.leader_mut() {

@@ -45,6 +45,7 @@ fn an_append_that_loses_its_follower_is_synced_in_the_same_or_a_new_epoch() {
             let without_other = metadata(epoch, ME, &[ME]);
             partition.follow_metadata(ME, &without_other).await;
             assert!(alone.is_waiting());
+            assert_eq!(ends(&partition), [1, 0]);
             assert_eq!(alone.error().await, ErrorCode::None);
             assert_eq!(ends(&partition), [3, 3]);
         });
