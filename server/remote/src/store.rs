@@ -140,6 +140,11 @@ impl Store {
             .set_rate(rates.fetch_bytes_per_second);
     }
 
+    #[cfg(test)]
+    pub(crate) fn download_throttle(&self) -> &crate::throttle::Throttle {
+        &self.0.reader.throttle
+    }
+
     /// Replaces what the logs of a shard need to have uploaded. Without a quota that decides the rate of uploads.
     pub fn set_demand(&self, shard: usize, demand: Demand) {
         self.0.writer.change_pace(|it| it.set_demand(shard, demand));

@@ -218,10 +218,14 @@ fn a_download_waits_for_the_quota_until_that_is_raised() {
         })
     };
     set_rate(1);
-    block_on(local.read(store, 0, MIB)).unwrap();
-    assert!(local.read(store, 2, MIB).now_or_never().is_none());
-    block_on(store.probe()).unwrap();
-    assert_eq!(store.statistics().reads_waiting, 1);
+    // A first read could not use up the quota reliably, since the download ahead of it may get there first.
+    store.download_throttle().count(MIB as i64);
+    wait_until("the read waits", || {
+        assert!(local.read(store, 2, MIB).now_or_never().is_none());
+        block_on(store.probe()).unwrap();
+        store.statistics().reads_waiting == 1
+    });
+    assert!(store.statistics().downloaded_bytes < 500_000);
     assert!(!store.statistics().is_memory_awaited);
     set_rate(u64::MAX);
     assert_eq!(kind(local.read(store, 2, MIB)), None);
