@@ -32,7 +32,7 @@ struct ReplicaSizesShardRequest {
     requested: LogDirPartitionFilter,
 }
 
-pub struct DescribeLogDirsReplicaEntry {
+pub struct ReplicaSize {
     directory: Uuid,
     topic: Arc<str>,
     partition: PartitionIndex,
@@ -44,9 +44,9 @@ pub struct DescribeLogDirsReplicaEntry {
 }
 
 impl ShardRequest for ReplicaSizesShardRequest {
-    type Response = Vec<DescribeLogDirsReplicaEntry>;
+    type Response = Vec<ReplicaSize>;
 
-    fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<DescribeLogDirsReplicaEntry>>) {
+    fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<ReplicaSize>>) {
         let requested = self.requested.as_ref();
         let is_requested = |key: &TopicIdPartition| requested.is_none_or(|keys| keys.contains(key));
         let mut sizes = Vec::new();
@@ -58,7 +58,7 @@ impl ShardRequest for ReplicaSizesShardRequest {
                 continue;
             }
             let high_watermark = partition.high_watermark();
-            sizes.push(DescribeLogDirsReplicaEntry {
+            sizes.push(ReplicaSize {
                 directory: shard.node.directories.id_of(&log),
                 topic: partition.topic.clone(),
                 partition: partition.key.partition,
@@ -72,7 +72,7 @@ impl ShardRequest for ReplicaSizesShardRequest {
                 continue;
             }
             let log_end = partition.log().map(|log| log.log_end_offset());
-            sizes.push(DescribeLogDirsReplicaEntry {
+            sizes.push(ReplicaSize {
                 directory: copy.checkpoint.directory,
                 topic: partition.topic.clone(),
                 partition: partition.key.partition,
@@ -119,8 +119,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             shard.send_request(ShardId(to), ReplicaSizesShardRequest { requested })
         })
         .collect();
-    let mut by_place: BTreeMap<(Uuid, Arc<str>), Vec<DescribeLogDirsReplicaEntry>> =
-        BTreeMap::new();
+    let mut by_place: BTreeMap<(Uuid, Arc<str>), Vec<ReplicaSize>> = BTreeMap::new();
     for shard_response in asked {
         for size in shard_response.await {
             let place = (size.directory, size.topic.clone());
@@ -179,7 +178,7 @@ fn requested(shard: &Shard, body: &DescribeLogDirsRequest<'_>) -> LogDirPartitio
 
 pub fn described(
     state: LogDirDescription,
-    by_place: &BTreeMap<(Uuid, Arc<str>), Vec<DescribeLogDirsReplicaEntry>>,
+    by_place: &BTreeMap<(Uuid, Arc<str>), Vec<ReplicaSize>>,
 ) -> DescribeLogDirsResult<'_> {
     let log_dir = Cow::Owned(state.path.display().to_string());
     let Some((id, space)) = state.usable else {
@@ -190,7 +189,7 @@ pub fn described(
         };
     };
     let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-    let partition = |size: &DescribeLogDirsReplicaEntry| DescribeLogDirsPartition {
+    let partition = |size: &ReplicaSize| DescribeLogDirsPartition {
         partition_index: size.partition.0,
         partition_size: bytes(size.bytes),
         offset_lag: size.offset_lag,
