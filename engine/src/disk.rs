@@ -24,7 +24,7 @@ pub(crate) mod watch;
 pub(crate) use repairs::{copy_access, exchange, hard_link, open_uncached};
 pub(crate) use ring_write::{RingWrite, write_in_ring};
 pub(crate) use syncs::{
-    open_for_synced_writes, sync_all, sync_data, sync_data_async, sync_file_system,
+    open_direct, open_for_synced_writes, sync_all, sync_data, sync_data_async, sync_file_system,
 };
 
 use crate::disk::error::{DiskError, path_of};

@@ -1,9 +1,9 @@
-//! The journal: one write, or one sync, for the small batches that all shards have for a log directory.
+//! The journal: one write, or one sync, for the batches that all shards have for a log directory.
 //!
 //! A batch counts as written when the journal has it. It stays in memory as *pending*, and reaches its segment within about
-//! a second. A journal is never needed for a write: one that does not fit goes to its segment, as large ones do.
+//! a second. A journal is never needed for a write: one that does not fit goes to its segment.
 //!
-//! - On a shard: `senders` chooses the journal, `append/route` decides for the log, and `sender` collects the entries of a turn.
+//! - On a shard: `choice` and `senders` choose the journal, `append/route` decides for the log, and `sender` collects the entries of a turn.
 //! - Between the threads: `queue` has those entries, and `positions` says what fits.
 //! - On the journal's threads: `writer` writes all that is queued as one record (`format`). `passes` moves pending bytes
 //!   into the segments, so that the journal's space can be used again.
@@ -15,6 +15,7 @@
 //! appended to; a marker is removed only when its segment has all of its entries; a journal outlives its markers.
 
 pub(crate) mod attachment;
+mod choice;
 pub(crate) mod files;
 pub(crate) mod format;
 mod life;
@@ -37,7 +38,7 @@ pub use senders::Senders;
 /// No record is larger, with its padding.
 const RECORD_BYTES_MAX: u64 = 2 << 20;
 
-/// What the entries of a journal survive. Each kind has its own journal, so that logs without syncs wait for none.
+/// What the entries of a journal survive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
     /// The end of the process.
@@ -46,23 +47,53 @@ pub enum Durability {
     Synced,
 }
 
+/// A log directory has up to one journal of each kind, so that no write waits for a sync or for a much larger write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// For small writes without a sync.
+    Small,
+    /// For writes with a sync.
+    Synced,
+    /// For the large writes of busy logs without a sync, whose segments are written directly (`direct`).
+    Large,
+}
+
 /// The sizes of one journal.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     /// Records begin within this many bytes of the file, and then at its start again.
     pub(crate) ring_bytes: u64,
     pub(crate) record_bytes_max: u64,
+    /// Fewer pending bytes of a segment go through the page cache.
+    pub(crate) direct_bytes_min: usize,
+}
+
+impl Kind {
+    pub(crate) fn durability(self) -> Durability {
+        match self {
+            Self::Small | Self::Large => Durability::Written,
+            Self::Synced => Durability::Synced,
+        }
+    }
 }
 
 impl Limits {
-    pub(crate) const fn of(durability: Durability) -> Self {
+    /// For a directory with this share of the memory for requests.
+    pub(crate) fn of(kind: Kind, memory_bytes: u64) -> Self {
+        let file_mib = match kind {
+            Kind::Small => 32,
+            // Each segment is synced about three times for each round through the file.
+            Kind::Synced => 64,
+            // It covers the pauses of a disk, whose rate follows the cores. The kernel writes dirty pages back all the
+            // time when they reach a tenth of the memory, and this is at most a third of that.
+            Kind::Large => ((memory_bytes >> 20) / 4)
+                .min(64 * ring::cores() as u64)
+                .clamp(32, 512),
+        };
         Self {
-            ring_bytes: match durability {
-                Durability::Written => 30 << 20,
-                // Each segment is synced about three times for each round through the file.
-                Durability::Synced => 62 << 20,
-            },
+            ring_bytes: (file_mib << 20) - RECORD_BYTES_MAX,
             record_bytes_max: RECORD_BYTES_MAX,
+            direct_bytes_min: crate::direct::WRITE_BYTES_MIN,
         }
     }
 

@@ -9,7 +9,7 @@
 //! - An append: `append` (types) → `append/check_batches_and_enqueue` (first checks) → `append/validate_and_convert` (only if
 //!   records must be checked or encoded again) → `append/assign_offsets_and_plan_write` (sequence numbers, offsets,
 //!   one write of everything queued) → `append/write` (and `roll`) → `append/finish`.
-//! - Small appends of many logs: `append/route` → `journal`.
+//! - Small appends of many logs: `append/route` → `journal`. Large ones of a busy log: `direct`.
 //! - A read: `read/tail`, or `read` → `read/recent_batches`, or an index (`index/active`, `index/mapped`) and
 //!   `read/search` → `read/log_slice`.
 //! - A start: `directory` → `journal/replay` → `open/load` → `open/leftover_files`, `select_segments_to_recover`, `recover_one_segment`,
@@ -24,6 +24,7 @@ pub mod append;
 mod close;
 pub mod compact;
 pub mod config;
+mod direct;
 pub mod directory;
 mod disk;
 mod index;
@@ -56,6 +57,7 @@ pub use append::flush::{LogFlushResult, LogFlushScope, PlannedLogFlush};
 pub use append::validate_and_convert::UnvalidatedAppend;
 pub use append::write::{LogWriteResult, PlannedLogWrite, RunningLogWrite};
 pub use close::ClosedLogCheckpoint;
+pub use direct::{ReaderId, expire_direct_buffers};
 pub use directory::contents::{
     LogDirectoryContentsSummary, MetadataLogPresenceOnDisk, identity_file,
 };

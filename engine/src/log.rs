@@ -16,6 +16,7 @@ use crate::append::write_rate::WriteRate;
 use crate::append::{AppendError, AppendRequest};
 use crate::compact::CleanerCheckpointAndFailedFlag;
 use crate::config::LogConfig;
+use crate::direct::Direct;
 use crate::directory::health::LogDirectoryHealth;
 use crate::directory::partition_files;
 use crate::directory::partition_name::TopicPartition;
@@ -61,6 +62,7 @@ pub struct Log {
     pub(crate) queue: AppendQueue,
     pub(crate) in_flight: Option<Box<InFlightWrite>>,
     pub(crate) journaling: Journaling,
+    pub(crate) direct: Direct,
     pub(crate) has_lost_journal: bool,
     pub(crate) has_lost_synced_journal: bool,
     /// It is shorter than it was, and has neither skipped those offsets nor left them to other replicas.

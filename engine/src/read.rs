@@ -11,7 +11,7 @@ pub(crate) mod cursors;
 pub(crate) mod first_record;
 pub(crate) mod log_slice;
 pub(crate) mod offset_lookup;
-mod pending;
+pub(crate) mod pending;
 pub(crate) mod recent_batches;
 mod search;
 pub(crate) mod segment_offsets;

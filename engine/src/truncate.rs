@@ -197,8 +197,9 @@ impl Log {
         Ok(self.removal_of(removed))
     }
 
-    /// Afterwards no replay writes to any of the segments, even after a power loss.
+    /// Afterwards no replay writes to any of the segments, even after a power loss, and readers get only what those have.
     pub(crate) fn leave_journal(&mut self) -> io::Result<()> {
+        self.direct.drop_tail();
         self.journaling.detach()?;
         match self.health.journals.disk() {
             Some(_) => atomic_file::sync_directory(&self.directory),

@@ -16,6 +16,7 @@
 use bytes::Bytes;
 use std::ops::{Deref, DerefMut};
 
+mod aligned;
 mod free_blocks;
 mod group;
 mod memory;
@@ -23,6 +24,7 @@ mod pool;
 #[cfg(test)]
 mod tests;
 
+pub use aligned::{AlignedBuffer, aligned};
 pub use group::PoolGroup;
 use pool::PooledBufferBlock;
 pub(crate) use pool::join;
@@ -30,11 +32,14 @@ pub use pool::{BufferPoolCounters, MemoryCharge, POISON, pool, report_use};
 
 /// The sizes of pooled blocks. A buffer grows from one to the next, at most four-fold, so that an
 /// incomplete frame uses at most a small multiple of the bytes received.
-const CLASS_BYTES: [usize; 8] = [
+const CLASS_BYTES: [usize; 11] = [
     4 << 10,
     16 << 10,
+    32 << 10,
     64 << 10,
+    128 << 10,
     256 << 10,
+    512 << 10,
     1 << 20,
     2 << 20,
     4 << 20,

@@ -17,7 +17,7 @@ use std::os::fd::{AsFd, BorrowedFd, RawFd};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub use crate::file_system::{RingOrInlineWriteMode, prefer_inline_writes};
+pub use crate::file_system::{DIRECT_BLOCK_BYTES, RingOrInlineWriteMode, prefer_inline_writes};
 pub use crate::write::FileWrite;
 
 /// The flag for opening a file whose writes include an `fdatasync`. That of rustix is `O_SYNC`, which also syncs its times.
@@ -33,6 +33,7 @@ pub struct File {
     pub(crate) write_path: RingOrInlineWriteMode,
     reads_lock: bool,
     gains_by_reserving: bool,
+    gains_by_direct_writes: bool,
 }
 
 #[derive(Debug, Default)]
@@ -56,6 +57,7 @@ impl File {
             write_path: access.write_path,
             reads_lock: access.reads_lock,
             gains_by_reserving: access.gains_by_reserving,
+            gains_by_direct_writes: access.gains_by_direct_writes,
         }
     }
 
@@ -69,6 +71,11 @@ impl File {
     /// when the file is truncated.
     pub fn gains_by_reserving(&self) -> bool {
         self.gains_by_reserving
+    }
+
+    /// Whether its file system is known to take large appends with `O_DIRECT` beside those through the page cache.
+    pub fn gains_by_direct_writes(&self) -> bool {
+        self.gains_by_direct_writes
     }
 
     /// Overrides the write path chosen for the file system.

@@ -22,7 +22,7 @@ struct FileSystemProfile {
     /// Whether reads of cached pages wait for the lock that a write holds.
     reads_lock: bool,
     /// Whether appends into reserved blocks were measured (docs/benchmarks.md, "File systems"), and a truncation frees
-    /// those that were not used.
+    /// those that were not used. Direct appends were measured on the same ones.
     gains_by_reserving: bool,
 }
 
@@ -36,6 +36,16 @@ enum InlineFileWritePolicy {
     OnRequest,
     Never,
 }
+
+/// What the kernel reports about a file system.
+#[derive(Clone, Copy)]
+struct Found {
+    magic: i64,
+    block_bytes: i64,
+}
+
+/// The position, the length and the memory of a direct write are multiples of this.
+pub const DIRECT_BLOCK_BYTES: usize = 4096;
 
 const OVERLAY_MAGIC: i64 = 0x794c_7630;
 
@@ -94,11 +104,18 @@ pub(crate) struct FileSystemIoStrategy {
     pub(crate) write_path: RingOrInlineWriteMode,
     pub(crate) reads_lock: bool,
     pub(crate) gains_by_reserving: bool,
+    pub(crate) gains_by_direct_writes: bool,
 }
 
 /// The access to the file system that contains `descriptor`.
 pub(crate) fn of(descriptor: &SharedFd) -> FileSystemIoStrategy {
-    let row = magic_of(descriptor.raw()).map_or(&UNKNOWN, row);
+    let found = inspect(descriptor.raw());
+    let row = found.map_or(&UNKNOWN, |it| row(it.magic));
+    // SAFETY: the call takes no pointers.
+    let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
+    // Otherwise a direct write would share a page or a block with a cached one.
+    let are_pages_blocks = page_bytes as usize == DIRECT_BLOCK_BYTES
+        && found.is_some_and(|it| it.block_bytes == DIRECT_BLOCK_BYTES as i64);
     let write_path = match row.inline {
         InlineFileWritePolicy::Always => RingOrInlineWriteMode::Inline,
         InlineFileWritePolicy::OnRequest if PREFERS_INLINE.load(Ordering::Relaxed) => {
@@ -112,12 +129,13 @@ pub(crate) fn of(descriptor: &SharedFd) -> FileSystemIoStrategy {
         write_path,
         reads_lock: row.reads_lock,
         gains_by_reserving: row.gains_by_reserving,
+        gains_by_direct_writes: row.gains_by_reserving && are_pages_blocks,
     }
 }
 
 /// The id of the overlay that contains the file, which differs from all numbers of devices.
 pub(crate) fn overlay_id(file: &impl AsRawFd) -> Option<u64> {
-    magic_of(file.as_raw_fd()).filter(|it| *it == OVERLAY_MAGIC)?;
+    inspect(file.as_raw_fd()).filter(|it| it.magic == OVERLAY_MAGIC)?;
     // SAFETY: statvfs is plain data for which zeroes are valid.
     let mut stat: libc::statvfs = unsafe { std::mem::zeroed() };
     // SAFETY: `stat` is valid for writes of its size, and the descriptor is open.
@@ -128,11 +146,14 @@ pub(crate) fn overlay_id(file: &impl AsRawFd) -> Option<u64> {
     clippy::unnecessary_cast,
     reason = "the field's type differs between architectures"
 )]
-fn magic_of(descriptor: RawFd) -> Option<i64> {
+fn inspect(descriptor: RawFd) -> Option<Found> {
     // SAFETY: statfs is plain data for which zeroes are valid.
     let mut stat: libc::statfs = unsafe { std::mem::zeroed() };
     // SAFETY: `stat` is valid for writes of its size, and the descriptor is open.
-    (unsafe { libc::fstatfs(descriptor, &mut stat) } == 0).then_some(stat.f_type as i64)
+    (unsafe { libc::fstatfs(descriptor, &mut stat) } == 0).then_some(Found {
+        magic: stat.f_type as i64,
+        block_bytes: stat.f_bsize as i64,
+    })
 }
 
 #[cfg(test)]

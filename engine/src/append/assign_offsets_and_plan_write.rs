@@ -9,13 +9,13 @@ use crate::append::check_batches_and_enqueue::{
     QueuedAppend, QueuedLogAppendBatch, TimestampCheck,
 };
 use crate::append::in_flight::InFlightWrite;
+use crate::append::route::Way;
 use crate::append::write::PlannedLogWrite;
 use crate::append::{AppendError, AppendOrigin, LogAppendInfo};
 use crate::config::MessageTimestampType;
 use crate::disk::reserves::{Priority, space};
 use crate::index::entry::relative;
 use crate::index::indexing_rule::SegmentIndexer;
-use crate::journal::sender::Sender;
 use crate::journal::{Durability, Senders};
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::Log;
@@ -25,7 +25,6 @@ use crate::producers::entry::{
 use crate::segment::active::{SegmentRollAgeState, WrittenBatchMetadata};
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
-use std::rc::Rc;
 
 /// The write under construction.
 struct LogWriteBuilder<'a> {
@@ -51,7 +50,7 @@ impl Log {
     /// The caller must run the write and pass it to [`Log::finish_write`], even if it writes
     /// nothing: that call also returns the rejected appends.
     pub fn start_write(&mut self, now: TimestampMs) -> Option<PlannedLogWrite> {
-        self.plan_write(now, None)
+        self.plan_write(now, Way::default())
     }
 
     /// Like [`Log::start_write`], through a journal if that takes less time. If the write turns out less durable than
@@ -62,21 +61,21 @@ impl Log {
         needed: Durability,
         now: TimestampMs,
     ) -> Option<PlannedLogWrite> {
-        let sender = senders.choose(self, needed, now);
-        self.plan_write(now, sender)
+        if self.in_flight.is_some() {
+            return None;
+        }
+        let way = senders.choose(self, needed, now);
+        self.plan_write(now, way)
     }
 
-    /// The sender must have room for all that is queued.
-    pub(crate) fn plan_write(
-        &mut self,
-        now: TimestampMs,
-        sender: Option<Rc<Sender>>,
-    ) -> Option<PlannedLogWrite> {
+    pub(crate) fn plan_write(&mut self, now: TimestampMs, way: Way) -> Option<PlannedLogWrite> {
         if self.in_flight.is_some() || self.queue.is_empty() {
             return None;
         }
         let mut in_flight = InFlightWrite::begin(self.log_end, now);
         let target = PlannedEnd::of(self);
+        let entry_bytes_max = (way.sender.as_ref()).map_or(usize::MAX, |it| it.entry_bytes_max());
+        let bytes_max = self.config.write_bytes_max.min(entry_bytes_max);
         // The builder reads the appends while it changes the log.
         let queue = std::mem::take(&mut self.queue);
         let mut assembly = LogWriteBuilder {
@@ -84,9 +83,9 @@ impl Log {
             in_flight: &mut in_flight,
             target,
         };
-        assembly.take_all(queue.all());
+        assembly.take_all(queue.all(), bytes_max);
         self.queue = queue;
-        let write = PlannedLogWrite::new(self, &mut in_flight, sender);
+        let write = PlannedLogWrite::new(self, &mut in_flight, way);
         self.queue.remove(in_flight.outcomes.len());
         self.in_flight = Some(in_flight);
         Some(write)
@@ -119,10 +118,10 @@ impl PlannedEnd {
 
 impl LogWriteBuilder<'_> {
     /// Each append that it takes gets an outcome.
-    fn take_all(&mut self, queue: &[QueuedAppend]) {
+    fn take_all(&mut self, queue: &[QueuedAppend], bytes_max: usize) {
         let (mut bytes, of_log) = (0, Priority::of(&self.log.topic_partition.topic));
         for append in queue {
-            if bytes > 0 && bytes + append.bytes.len() > self.log.config.write_bytes_max {
+            if bytes > 0 && bytes + append.bytes.len() > bytes_max {
                 break;
             }
             if self.log.search_needed_before(append).is_some() {

@@ -6,7 +6,7 @@ use crate::append::roll::PlannedSegmentRoll;
 use crate::append::write::{LogWriteFailure, LogWriteResult};
 use crate::append::{AppendError, AppendRequest, LogAppendInfo};
 use crate::index::mapped::MappedIndex;
-use crate::journal::Durability;
+use crate::journal::Kind;
 use crate::log::Log;
 use crate::segment::active::ActiveSegment;
 use crate::segment::sealed::SealedSegment;
@@ -113,7 +113,8 @@ impl Log {
         }
         self.epochs_dirty &= !epochs_stored;
         self.log_end = in_flight.next_offset;
-        if in_flight.journal == Some(Durability::Synced) {
+        self.direct.on_written(in_flight);
+        if in_flight.journal == Some(Kind::Synced) {
             self.on_synced_entry(in_flight.first_offset);
         }
     }

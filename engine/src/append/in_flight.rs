@@ -4,12 +4,14 @@ use crate::append::check_batches_and_enqueue::AppendQueue;
 use crate::append::copies::Kept;
 use crate::append::finish::CompletedAppend;
 use crate::append::write_buffers::NewBatches;
+use crate::direct::Bypass;
 use crate::disk::reserves::Priority;
 use crate::index::transactions::{self, PendingTxnIndexEntries};
-use crate::journal::Durability;
+use crate::journal::Kind;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::Log;
 use crate::segment::active::WrittenBatchMetadata;
+use bytes::Bytes;
 use protocol::ids::{Offset, TimestampMs};
 use smallvec::SmallVec;
 use std::cell::RefCell;
@@ -46,7 +48,10 @@ pub(crate) struct InFlightWrite {
     /// Some batches end a transaction.
     pub(crate) has_txn_marker: bool,
     /// That of the journal which takes the batches.
-    pub(crate) journal: Option<Durability>,
+    pub(crate) journal: Option<Kind>,
+    pub(crate) bypass: Bypass,
+    /// The copy of the batches for `direct/tail`.
+    pub(crate) copy: Option<Bytes>,
     /// The copy of the batches, if readers get it.
     pub(crate) kept: Option<Kept>,
     /// The lowest of its appends.
@@ -60,6 +65,7 @@ impl InFlightWrite {
         (this.epochs, this.rolls_to, this.journal) = (None, None, None);
         (this.aborted_bytes, this.has_unchecked, this.kept) = (0, false, None);
         (this.priority, this.has_txn_marker) = (Priority::default(), false);
+        this.bypass = Bypass::Off;
         this
     }
 
@@ -67,6 +73,7 @@ impl InFlightWrite {
     pub(super) fn end(mut self: Box<Self>, done: &mut Vec<CompletedAppend>) {
         done.extend(self.outcomes.drain(..));
         self.batches.clear();
+        self.copy = None;
         let room = self.batches.capacity().max(self.outcomes.capacity());
         SPARE.with_borrow_mut(|spare| {
             if spare.len() * room < SPARE_BATCHES_MAX && spare.len() < SPARE_STATES_MAX {
@@ -75,7 +82,7 @@ impl InFlightWrite {
         });
     }
 
-    pub(super) fn bytes(&self) -> u32 {
+    pub(crate) fn bytes(&self) -> u32 {
         self.batches.iter().map(|b| b.bytes).sum()
     }
 

@@ -4,6 +4,7 @@
 
 use crate::disk;
 use crate::index::active::PendingIndexEntries;
+use crate::index::entry::relative_to_search;
 use crate::log::Log;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
@@ -26,8 +27,13 @@ impl IndexWrites {
         if !active.offset_index.has_pending_page() {
             return None;
         }
-        let offsets = active.offset_index.pending_pages();
-        let times = active.time_index.pending_pages();
+        // An index must not point beyond its file, which may lack the batches that a journal has.
+        let end = relative_to_search(log.end_of_file().1, active.base_offset);
+        let offsets = (active.offset_index).pending_pages(|it| it.relative_offset < end);
+        if offsets.bytes.is_empty() {
+            return None;
+        }
+        let times = (active.time_index).pending_pages(|it| it.relative_offset < end);
         Some(Box::new(Self {
             base_offset: active.base_offset,
             offsets,

@@ -100,7 +100,7 @@ impl Log {
     }
 
     /// Whether the active segment is closed early instead of growing to `end`.
-    pub(super) fn rolls_early_before(&self, end: u64) -> bool {
+    pub(crate) fn rolls_early_before(&self, end: u64) -> bool {
         let early_end = self.next_segment.as_ref().and_then(NextSegment::early_end);
         early_end.is_some_and(|early_end| end > early_end)
     }

@@ -38,9 +38,16 @@ impl DiskSpace {
 }
 
 impl Log {
-    /// Whether it may have blocks beyond its end, or a prepared segment.
+    /// Whether it may have what only busy logs get: blocks beyond its end, a prepared segment, a tail in memory, or a place
+    /// in a journal.
     pub fn has_reserved_space(&self) -> bool {
-        self.segments.active.file.has_reserved_blocks() || self.next_segment.is_some()
+        self.segments.active.file.has_reserved_blocks()
+            || self.next_segment.is_some()
+            || self.direct.has_tail()
+            || self
+                .journaling
+                .attachment()
+                .is_some_and(|it| it.has_place())
     }
 
     /// Whether giving that back would free blocks.
@@ -61,6 +68,9 @@ impl Log {
             return None;
         }
         self.next_segment = None;
+        self.direct.drop_tail();
+        let attachment = self.journaling.attachment();
+        (attachment.filter(|it| it.has_place())).inspect(|it| it.close());
         self.in_flight = Some(InFlightWrite::begin(self.log_end, now));
         let release = self.segments.active.file.begin_release();
         Some(PlannedLogWrite::of_file(self, release))

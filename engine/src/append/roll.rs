@@ -11,6 +11,7 @@ use crate::append::flush::LogFlushError;
 use crate::append::in_flight::InFlightWrite;
 use crate::append::next_segment::NextSegment;
 use crate::append::reservation::Reservation;
+use crate::append::route::Way;
 use crate::append::write::{LogWriteFailure, PlannedLogWrite};
 use crate::disk;
 use crate::disk::atomic_file;
@@ -91,7 +92,7 @@ impl Log {
         let mut in_flight = InFlightWrite::begin(self.log_end, now);
         in_flight.rolls_to = Some(to);
         in_flight.next_offset = to;
-        let write = PlannedLogWrite::new(self, &mut in_flight, None);
+        let write = PlannedLogWrite::new(self, &mut in_flight, Way::default());
         self.in_flight = Some(in_flight);
         Some(write)
     }

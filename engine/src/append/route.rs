@@ -3,11 +3,12 @@
 //! A segment is attached by a write that still goes to its file, and detached before it is closed or cut.
 
 use crate::append::in_flight::InFlightWrite;
-use crate::journal::Durability;
+use crate::direct::Bypass;
 use crate::journal::attachment::{Attached, Attachment};
-use crate::journal::sender::{EntryWrite, NewEntry, Sender};
+use crate::journal::sender::{BATCHES_BYTES_MAX, EntryWrite, NewEntry, Sender};
+use crate::journal::{Durability, Kind};
 use crate::log::Log;
-use protocol::ids::{Offset, TimestampMs};
+use protocol::ids::{Offset, Position, TimestampMs};
 use ring::DiskCallKind;
 use std::io;
 use std::ops::Range;
@@ -16,8 +17,8 @@ use std::sync::Arc;
 
 /// The time after which a log tries again to create a marker.
 const ATTACH_RETRY_MS: i64 = 60_000;
-/// A log changes to the other kind of journal when this many more of its last writes have needed that one.
-const WRITES_TO_CHANGE_KIND: u8 = 16;
+/// After a write that needs no sync, a log keeps away from the synced journal for this time.
+const UNSYNCED_MS: i64 = 10_000;
 
 /// A log's part in journals.
 #[derive(Debug, Default)]
@@ -25,11 +26,19 @@ pub(crate) struct Journaling {
     /// That of the active segment.
     attached: Option<Attached>,
     mean_write_bytes: usize,
-    /// See [`WRITES_TO_CHANGE_KIND`].
-    writes_of_other_kind: u8,
+    /// The time of the last write that needed no sync.
+    unsynced_at: Option<TimestampMs>,
     /// The last consecutive offsets that a synced journal has taken.
     synced: Range<Offset>,
     attach_failed_at: Option<TimestampMs>,
+}
+
+/// What was chosen for a write before its batches are known.
+#[derive(Default)]
+pub(crate) struct Way {
+    /// It has room for all that is queued, up to its largest entry.
+    pub(crate) sender: Option<Rc<Sender>>,
+    pub(crate) bypass: Bypass,
 }
 
 pub(super) enum Route {
@@ -53,16 +62,15 @@ impl Journaling {
         self.mean_write_bytes
     }
 
-    /// Counts a write, and returns its kind of journal. A change costs a sync, so a log with mixed acks keeps its kind.
-    pub(crate) fn kind_for(&mut self, needed: Durability) -> Durability {
-        let present = self.attachment().map_or(needed, |it| it.durability);
-        self.writes_of_other_kind = match present == needed {
-            true => self.writes_of_other_kind.saturating_sub(1),
-            false => (self.writes_of_other_kind + 1).min(WRITES_TO_CHANGE_KIND),
-        };
-        match self.writes_of_other_kind < WRITES_TO_CHANGE_KIND {
-            true => present,
-            false => needed,
+    /// The durability of the journal for a write. With mixed acks the writes that need a sync get it from a flush, so that
+    /// the others wait for none.
+    pub(crate) fn durability_for(&mut self, needed: Durability, now: TimestampMs) -> Durability {
+        if needed == Durability::Written {
+            self.unsynced_at = Some(now);
+        }
+        match self.unsynced_at {
+            Some(at) if (now.0 - at.0).abs() < UNSYNCED_MS => Durability::Written,
+            _ => Durability::Synced,
         }
     }
 
@@ -92,7 +100,8 @@ impl Journaling {
 impl JournalStep {
     /// The threads for [`JournalStep::prepare`].
     pub(super) fn kind(attachment: &Attachment) -> DiskCallKind {
-        match attachment.is_closed() && attachment.durability == Durability::Synced {
+        let syncs = attachment.is_urgent() && attachment.kind == Kind::Synced;
+        match syncs || (attachment.has_place() && attachment.pending().is_being_written()) {
             true => DiskCallKind::Sync,
             false => DiskCallKind::Write,
         }
@@ -100,7 +109,7 @@ impl JournalStep {
 
     /// Blocking.
     pub(super) fn prepare(attachment: &Attachment) -> io::Result<()> {
-        match attachment.is_closed() {
+        match attachment.is_urgent() {
             true => attachment.detach(),
             false => attachment.write(),
         }
@@ -108,7 +117,7 @@ impl JournalStep {
 }
 
 impl Log {
-    /// `sender` has room for the batches.
+    /// The sender has room for the batches.
     pub(super) fn route(&self, write: &InFlightWrite, sender: Option<Rc<Sender>>) -> Route {
         let Some(attachment) = self.journaling.attachment() else {
             let failed_at = self.journaling.attach_failed_at;
@@ -118,15 +127,25 @@ impl Log {
         };
         match sender {
             Some(sender) if sender.journal.has(attachment) => return Route::Journal(sender),
+            // Detaching would make this write wait for syncs.
+            Some(_) if attachment.kind == Kind::Synced => attachment.leave(),
             None if write.rolls_to.is_none() => {}
             _ => attachment.close(),
         }
         Route::Segment(self.step_before_file())
     }
 
+    /// The position and the offset up to which the active segment's file has all batches.
+    pub(super) fn end_of_file(&self) -> (Position, Offset) {
+        let first_pending =
+            |it: &Arc<Attachment>| it.pending().first().map(|it| (it.position, it.offset));
+        let first = self.journaling.attachment().and_then(first_pending);
+        first.unwrap_or((self.segments.active.file.end(), self.log_end))
+    }
+
     pub(super) fn step_before_file(&self) -> Option<JournalStep> {
-        let closed = self.journaling.attachment().filter(|it| it.is_closed());
-        let due = closed.cloned().or_else(|| self.journaling.unwritten());
+        let urgent = self.journaling.attachment().filter(|it| it.is_urgent());
+        let due = urgent.cloned().or_else(|| self.journaling.unwritten());
         due.map(JournalStep::Prepare)
     }
 
@@ -137,18 +156,25 @@ impl Log {
         write: &mut InFlightWrite,
     ) -> EntryWrite {
         let (active, batches) = (&mut self.segments.active, write.new_batches(&self.queue));
+        // Copies that many logs share would be kept by the one that is written last.
+        let is_large = batches.bytes > BATCHES_BYTES_MAX || write.bypass != Bypass::Off;
+        let copy = (write.copy.clone()).or_else(|| is_large.then(|| batches.copy()));
         let entry = NewEntry {
             attachment: self.journaling.attachment().expect("it is attached"),
             position: active.file.end(),
             offset: self.log_end,
             is_flushed: self.recovery_point == self.log_end
                 && self.flush.deleted_unsynced.is_none(),
-            is_kept: active.tail.admit(batches.bytes),
+            is_kept: copy.is_none() && active.tail.admit(batches.bytes),
+            copy,
             batches,
         };
         active.file.extend(batches.bytes);
+        if is_large {
+            active.file.count_used_blocks();
+        }
         let (entry, kept) = sender.add(entry);
-        (write.kept, write.journal) = (kept, Some(entry.durability()));
+        (write.kept, write.journal) = (kept, Some(entry.kind()));
         entry
     }
 
@@ -164,7 +190,6 @@ impl Log {
             None => {}
             Some(Ok(attached)) => {
                 (own.attached, self.flush.marker_changed) = (Some(attached), true);
-                own.writes_of_other_kind = 0;
             }
             Some(Err(error)) => {
                 tracing::warn!(%error, "a log cannot use the journal; trying again in a minute");

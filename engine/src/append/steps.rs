@@ -10,13 +10,13 @@ use crate::append::route::JournalStep;
 use crate::append::write::{LogWriteFailure, LogWriteResult, is_transient};
 use crate::append::{reserve_blocks, zeroes};
 use crate::directory::checkpoint::EpochsToStore;
-use crate::disk;
 use crate::disk::reserves::{Priority, space};
 use crate::index::transactions::PendingTxnIndexEntries;
 use crate::journal::sender::EntryWrite;
 use crate::log::Log;
 use crate::producers::earlier_batches::BatchSearch;
 use crate::segment::active_file::{FileWrite, SpaceChange};
+use crate::{direct, disk};
 use bytes::Bytes;
 use ring::DiskCallKind;
 use ring::file::File;
@@ -193,6 +193,12 @@ impl Caller {
                 let (file, position) = (write.file.clone(), write.position);
                 let write = move || write_blocking(&file, &pieces, position);
                 self.call(DiskCallKind::Write, write).await
+            }
+            Self::Shard(_) if write.is_direct => {
+                let (file, position) = (write.file.clone(), write.position);
+                let write =
+                    move || direct::write::write(&file, pieces.iter().map(|it| &it[..]), position);
+                self.call(DiskCallKind::Sync, write).await
             }
             Self::Shard(_) => disk::write_in_ring(write.file.clone(), pieces, write.position).await,
             Self::Blocking => write_blocking(&write.file, &pieces, write.position),

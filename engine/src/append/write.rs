@@ -6,23 +6,24 @@
 use crate::append::in_flight::InFlightWrite;
 use crate::append::index_writes::IndexWrites;
 use crate::append::roll::PlannedSegmentRoll;
-use crate::append::route::Route;
+use crate::append::route::{Route, Way};
 use crate::append::steps::{Caller, Steps};
 use crate::append::write_back;
+use crate::direct::Bypass;
 use crate::disk::reserves::{Priority, space};
 use crate::disk::{self, RingWrite};
-use crate::journal::Durability;
+use crate::journal::Kind;
 use crate::journal::attachment::Attached;
-use crate::journal::sender::{EntryWrite, Sender};
+use crate::journal::sender::EntryWrite;
 use crate::log::Log;
 use crate::producers::earlier_batches::FoundBatches;
 use crate::segment::active_file::FileWrite;
 use bytes::Bytes;
 use protocol::ids::Position;
 use ring::file::File;
+use smallvec::smallvec;
 use std::io;
 use std::pin::{Pin, pin};
-use std::rc::Rc;
 use std::task::{Context, Poll, Waker, ready};
 
 /// One write to a log's end.
@@ -78,11 +79,7 @@ pub(crate) enum LogWriteFailure {
 }
 
 impl PlannedLogWrite {
-    pub(crate) fn new(
-        log: &mut Log,
-        in_flight: &mut InFlightWrite,
-        sender: Option<Rc<Sender>>,
-    ) -> Self {
+    pub(crate) fn new(log: &mut Log, in_flight: &mut InFlightWrite, mut way: Way) -> Self {
         let roll = in_flight
             .rolls_to
             .map(|to| Box::new(PlannedSegmentRoll::new(log, to)));
@@ -106,29 +103,24 @@ impl PlannedLogWrite {
             && aborted.is_none()
             && bytes > 0
             && !space::is_full(log.disk());
-        let journal = match log.route(in_flight, sender.filter(|_| only_adds)) {
+        let unused = (way.sender).take_if(|it| !only_adds || bytes > it.entry_bytes_max() as u64);
+        if unused.is_some() && aborted.is_some() {
+            log.direct.on_segment_write(now);
+        }
+        in_flight.bypass = way.bypass;
+        if bytes > 0 && log.wants_copy(way.bypass) {
+            in_flight.copy = Some(in_flight.new_batches(&log.queue).copy());
+        }
+        let journal = match log.route(in_flight, way.sender) {
             Route::Segment(step) => step,
             Route::Journal(sender) => {
                 let entry = log.add_entry(sender, in_flight);
                 return Self::of_entry(log, entry, entries);
             }
         };
-        let (end_max, may_roll_early) = (log.config.segment_bytes_max, log.may_roll_early(now));
-        let batches = in_flight.new_batches(&log.queue);
-        let pieces = match log.segments.active.tail.admit(batches.bytes) {
-            true => {
-                let (pieces, kept) = batches.kept();
-                in_flight.kept = Some(kept);
-                pieces
-            }
-            false => batches.pieces(),
-        };
-        let file = &mut log.segments.active.file;
-        let write = match roll {
-            Some(_) => FileWrite::new(file.shared().clone(), Position::ZERO, pieces),
-            None => file.begin_write(pieces, end_max.into(), may_roll_early),
-        };
-        if only_adds && entries.is_none() && journal.is_none() && write.space.is_none() {
+        let write = log.begin_file_write(in_flight);
+        let has_steps = entries.is_some() || journal.is_some() || write.space.is_some();
+        if only_adds && !has_steps && !write.is_direct {
             return Self(Planned::Plain(write));
         }
         let search = in_flight.outcomes.is_empty().then(|| log.plan_search());
@@ -145,21 +137,19 @@ impl PlannedLogWrite {
         Self(Planned::Steps(write, Box::new(steps)))
     }
 
-    /// An index must not point beyond its file, so due `entries` follow the pending bytes. The journal is written meanwhile.
+    /// Due index `entries` are written beside the journal. So often the writeback of the segment is begun too.
     fn of_entry(log: &mut Log, entry: EntryWrite, entries: Option<Box<IndexWrites>>) -> Self {
         if entries.is_none() {
             return Self(Planned::Entry(entry));
         }
         let steps = Steps {
-            journal: log.step_before_file(),
             entry: Some(entry),
             entries,
             ..Steps::none(log)
         };
-        Self(Planned::Steps(
-            log.segments.active.file.begin_write_back(),
-            Box::new(steps),
-        ))
+        let (end, _) = log.end_of_file();
+        let write = log.segments.active.file.begin_write_back(end);
+        Self(Planned::Steps(write, Box::new(steps)))
     }
 
     /// One that changes nothing but the active segment's file, and adds no batches.
@@ -193,9 +183,9 @@ impl PlannedLogWrite {
 
     /// The kind of journal that a plain write goes to.
     #[inline]
-    pub fn journal(&self) -> Option<Durability> {
+    pub fn journal(&self) -> Option<Kind> {
         match &self.0 {
-            Planned::Entry(entry) => Some(entry.durability()),
+            Planned::Entry(entry) => Some(entry.kind()),
             Planned::Plain(_) | Planned::Steps(..) => None,
         }
     }
@@ -246,6 +236,35 @@ impl PlannedLogWrite {
         match run.poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(written) => written,
             Poll::Pending => unreachable!("blocking calls do not suspend"),
+        }
+    }
+}
+
+impl Log {
+    /// Plans the write of the batches to the active segment, or to the next one.
+    fn begin_file_write(&mut self, in_flight: &mut InFlightWrite) -> FileWrite {
+        let (end_max, may_roll_early) = (
+            self.config.segment_bytes_max,
+            self.may_roll_early(in_flight.now),
+        );
+        let batches = in_flight.new_batches(&self.queue);
+        let pieces = match &in_flight.copy {
+            Some(copy) => smallvec![copy.clone()],
+            None if self.segments.active.tail.admit(batches.bytes) => {
+                let (pieces, kept) = batches.kept();
+                in_flight.kept = Some(kept);
+                pieces
+            }
+            None => batches.pieces(),
+        };
+        let file = &mut self.segments.active.file;
+        let write = match in_flight.rolls_to {
+            Some(_) => FileWrite::new(file.shared().clone(), Position::ZERO, pieces),
+            None => file.begin_write(pieces, end_max.into(), may_roll_early),
+        };
+        FileWrite {
+            is_direct: in_flight.bypass == Bypass::Now,
+            ..write
         }
     }
 }

@@ -9,6 +9,7 @@ use crate::append::finish::CompletedAppend;
 use crate::append::{AppendOrigin, LogAppendInfo};
 use bytes::Bytes;
 use protocol::ids::TimestampMs;
+use ring::buffer::PooledBuffer;
 use smallvec::SmallVec;
 
 /// Batches below this size are copied: that costs less than two separate buffers, each of which
@@ -33,6 +34,17 @@ impl NewBatches<'_> {
         let end = copier.open_bytes() + self.bytes;
         self.for_each(|head, body, _| copier.add([head, body]));
         assert_eq!(copier.open_bytes(), end, "the planned batches are copied");
+    }
+
+    /// A copy in a buffer of its own, which counts as memory for requests.
+    pub(crate) fn copy(self) -> Bytes {
+        let mut copy = PooledBuffer::with_capacity(self.bytes);
+        self.for_each(|head, body, _| {
+            [head, body]
+                .iter()
+                .for_each(|it| copy.extend_from_slice(it))
+        });
+        copy.freeze()
     }
 
     /// One piece, which readers get too.

@@ -1,4 +1,4 @@
-//! The calls that make data durable. One that has failed is never repeated.
+//! The calls that bring data to the device. A sync that has failed is never repeated.
 
 use super::error::DiskError;
 #[cfg(test)]
@@ -6,7 +6,7 @@ use super::fault;
 use rustix::fs::{Advice, OFlags};
 use std::fs::File;
 use std::io;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 #[cfg(test)]
 use std::panic::Location;
@@ -23,6 +23,14 @@ pub(crate) fn open_for_synced_writes(path: &Path) -> io::Result<File> {
         let _ = rustix::fs::fadvise(&file, 0, None, Advice::DontNeed);
     }
     Ok(file)
+}
+
+/// Opens a file again, for writes of whole blocks that bypass the page cache. Its name may have changed.
+#[track_caller]
+pub(crate) fn open_direct(file: impl AsFd) -> io::Result<File> {
+    let path = format!("/proc/self/fd/{}", file.as_fd().as_raw_fd());
+    let (mut options, direct) = (File::options(), OFlags::DIRECT.bits().cast_signed());
+    super::open(options.write(true).custom_flags(direct), path.as_ref())
 }
 
 /// Makes a file's data durable, and the metadata needed to read it.

@@ -83,17 +83,18 @@ impl<E: IndexEntry> ActiveSegmentIndex<E> {
         self.tail.push(entry);
     }
 
-    /// The missing entries up to the last one that ends a page.
-    pub(crate) fn pending_pages(&self) -> PendingIndexEntries {
-        self.pending_below(self.in_whole_pages().max(self.stored))
+    /// The missing entries that satisfy `below`, up to the last one that ends a page.
+    pub(crate) fn pending_pages(&self, below: impl Fn(&E) -> bool) -> PendingIndexEntries {
+        let count = self.tail_from + self.tail.partition_point(below);
+        self.pending_below(Self::in_whole_pages(count).max(self.stored))
     }
 
     pub(crate) fn has_pending_page(&self) -> bool {
-        self.in_whole_pages() > self.stored
+        Self::in_whole_pages(self.len()) > self.stored
     }
 
-    fn in_whole_pages(&self) -> usize {
-        self.len() - self.len() % (PAGE_BYTES >> E::BYTES.trailing_zeros())
+    fn in_whole_pages(count: usize) -> usize {
+        count - count % (PAGE_BYTES >> E::BYTES.trailing_zeros())
     }
 
     /// All entries missing in the file.
@@ -204,7 +205,7 @@ mod tests {
                     index.push(entry(count));
                 }
                 if store {
-                    let pending = index.pending_pages();
+                    let pending = index.pending_pages(|_| true);
                     apply(&mut file, &pending);
                     index.mark_stored(&pending);
                     prop_assert_eq!(file.len() % PAGE_BYTES, 0);

@@ -7,28 +7,34 @@
 //! written to the file while there are any.
 
 use super::format::Marker;
-use super::{Durability, Limits, files};
+use super::{Durability, Kind, Limits, files};
 use crate::append::write::is_transient;
 use crate::directory::health::LogDirectoryHealth;
-use crate::disk;
 use crate::disk::atomic_file;
 use crate::log::Log;
+use crate::{direct, disk};
 use bytes::Bytes;
 use protocol::ids::{Offset, Position, Uuid};
 use ring::file::File;
 use std::fs::OpenOptions;
-use std::io::{self, IoSlice};
+use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 #[derive(Debug)]
 pub(crate) struct Attachment {
     pub(crate) marker: Marker,
-    pub(crate) durability: Durability,
+    pub(crate) kind: Kind,
+    /// See [`super::queue::Journal::has_place`].
+    pub(super) place: OnceLock<Arc<()>>,
     pending: Mutex<Pending>,
+    /// Passes and syncs may bypass the page cache.
+    allows_direct: AtomicBool,
     /// It takes no more entries, and is to be detached.
     is_closed: AtomicBool,
+    /// The log does that before its next write to the segment. Otherwise the journal does it within a second.
+    is_urgent: AtomicBool,
     /// The node itself may have removed the marker.
     is_released: AtomicBool,
     is_detached: AtomicBool,
@@ -69,13 +75,16 @@ pub(crate) struct Pending {
 
 impl Attachment {
     /// For the log's active segment. It takes entries after [`Attachment::create_marker`].
-    pub(super) fn new(log: &Log, marker: Marker, durability: Durability, limits: Limits) -> Self {
+    pub(super) fn new(log: &Log, marker: Marker, kind: Kind, limits: Limits) -> Self {
         Self {
             marker,
-            durability,
+            kind,
+            place: OnceLock::new(),
+            allows_direct: AtomicBool::new(false),
             limits,
             pending: Mutex::default(),
             is_closed: AtomicBool::new(false),
+            is_urgent: AtomicBool::new(false),
             is_released: AtomicBool::new(false),
             is_detached: AtomicBool::new(false),
             marker_path: log.directory.join(marker.to_string()),
@@ -109,8 +118,34 @@ impl Attachment {
         pending.newer.push(batches);
     }
 
+    /// After `false` and a look at the pending batches, no further direct write begins.
+    pub(crate) fn allow_direct(&self, is_allowed: bool) {
+        if self.allows_direct() != is_allowed {
+            self.allows_direct.store(is_allowed, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn allows_direct(&self) -> bool {
+        self.allows_direct.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn has_place(&self) -> bool {
+        self.place.get().is_some()
+    }
+
     pub(crate) fn close(&self) {
+        self.is_urgent.store(true, Ordering::Relaxed);
+        self.leave();
+    }
+
+    /// Like [`Attachment::close`], but the segment may be appended to meanwhile. No entry may be in flight, or have failed.
+    pub(crate) fn leave(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether it is to be detached before the next write to its segment.
+    pub(crate) fn is_urgent(&self) -> bool {
+        self.is_urgent.load(Ordering::Relaxed)
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -129,7 +164,7 @@ impl Attachment {
         }
         let marker = disk::create(&self.marker_path)?;
         disk::write_at(&marker, Marker::text(self.topic_id, 0).as_bytes(), 0)?;
-        match self.durability {
+        match self.kind.durability() {
             Durability::Written => Ok(()),
             Durability::Synced => disk::sync_all(&marker),
         }
@@ -153,8 +188,20 @@ impl Attachment {
         }
     }
 
-    /// Writes the bytes that are pending now. If the disk lacks space, they stay pending. Blocking.
+    /// Writes the bytes that are pending now, through the page cache. If the disk lacks space, they stay pending. Blocking.
     pub(crate) fn write(&self) -> io::Result<()> {
+        self.write_with(|_| false)
+    }
+
+    /// The same, but directly if they are many and the log allows that. Blocking.
+    fn write_behind(&self) -> io::Result<()> {
+        self.write_with(|list| {
+            let bytes = || list.iter().map(|it| it.bytes.len()).sum::<usize>();
+            self.allows_direct() && !self.is_closed() && bytes() >= self.limits.direct_bytes_min
+        })
+    }
+
+    fn write_with(&self, is_direct: impl Fn(&[Batches]) -> bool) -> io::Result<()> {
         let _writing = self.writing.lock().expect("lock poisoned");
         let end = self.pending().end;
         loop {
@@ -162,8 +209,15 @@ impl Attachment {
             let Some(list) = self.pending().next_write(end) else {
                 return Ok(());
             };
-            let mut slices = Vec::from_iter(list.iter().map(|it| IoSlice::new(&it.bytes)));
-            match disk::write_vectored_at(&self.file, &mut slices, list[0].position.0.into()) {
+            let (pieces, position) = (
+                list.iter().map(|it| &it.bytes[..]),
+                list[0].position.0.into(),
+            );
+            let written = match is_direct(&list) {
+                true => direct::write::write(&self.file, pieces, position),
+                false => direct::write::write_cached(&self.file, pieces, position),
+            };
+            match written {
                 Ok(()) => self.pending().older = None,
                 Err(error) if is_transient(&error) => return Err(error),
                 Err(error) => return Err(self.fail(error)),
@@ -175,7 +229,7 @@ impl Attachment {
     pub(crate) fn sync(&self) -> io::Result<()> {
         let _syncing = self.syncing.lock().expect("lock poisoned");
         let end = self.pending().end;
-        self.write()?;
+        self.write_behind()?;
         disk::sync_data(&self.file).map_err(|error| self.fail(error))?;
         self.pending().synced = end;
         Ok(())
@@ -186,7 +240,7 @@ impl Attachment {
         let is_stored = self.pending().is_stored(durability);
         match durability {
             _ if is_stored => Ok(()),
-            Durability::Written => self.write(),
+            Durability::Written => self.write_behind(),
             Durability::Synced => self.sync(),
         }
     }
@@ -194,13 +248,13 @@ impl Attachment {
     /// Completes the segment and removes the marker. No entry may be in flight. The partition's directory must be synced
     /// before the segment is cut or replaced, since a power loss could bring the marker back. Blocking.
     pub(crate) fn detach(&self) -> io::Result<()> {
-        self.close();
-        self.store(self.durability)?;
+        self.leave();
+        self.store(self.kind.durability())?;
         let _writing = self.writing.lock().expect("lock poisoned");
         if !self.is_detached() {
             self.require_online()?;
             assert!(
-                self.pending().is_stored(self.durability),
+                self.pending().is_stored(self.kind.durability()),
                 "{} has entries that its segment lacks",
                 self.marker
             );
@@ -216,7 +270,7 @@ impl Attachment {
         self.is_released.store(true, Ordering::SeqCst);
         let journal = self.health.journals.path(self.marker.journal);
         let written = files::release(&journal, self.limits.file_bytes(), [self.marker.number]);
-        let released = written.and_then(|file| match self.durability {
+        let released = written.and_then(|file| match self.kind.durability() {
             Durability::Written => Ok(()),
             Durability::Synced => disk::sync_data(file),
         });
@@ -270,6 +324,11 @@ impl Pending {
             Durability::Written => self.older.is_none() && self.newer.is_empty(),
             Durability::Synced => self.synced == self.end,
         }
+    }
+
+    /// Whether a write of some has begun, and has not succeeded yet.
+    pub(crate) fn is_being_written(&self) -> bool {
+        self.older.is_some()
     }
 
     /// The file has all batches before these.

@@ -5,7 +5,7 @@ use super::life::Life;
 use super::marks::Marks;
 use super::queue::Journal;
 use super::writer::Writer;
-use super::{Durability, Limits};
+use super::{Durability, Kind, Limits};
 use crate::append::zeroes::ZEROES;
 use crate::directory::health::LogDirectoryHealth;
 use crate::directory::space::DiskSpace;
@@ -45,8 +45,8 @@ pub enum Setting {
 pub struct DirectoryJournals {
     /// Set if it may have journals.
     place: OnceLock<Place>,
-    /// For each [`Durability`].
-    pub(super) lives: [Life; 2],
+    /// For each [`Kind`].
+    pub(super) lives: [Life; 3],
     /// The files that mark opened logs as incomplete.
     losses: Mutex<Vec<PathBuf>>,
     /// The writes of logs that they have taken.
@@ -96,7 +96,7 @@ fn is_on(directory: &LogDirectory, setting: Setting) -> io::Result<bool> {
         tracing::info!(
             directory = %path.display(),
             "the journal is off, since Kafka or an earlier release has used this directory. With chiplog.journal=on, \
-             small batches of many partitions share one write, and with flush.messages=1 one sync"
+             small batches of many partitions share one write or one sync, and large ones bypass the page cache"
         );
         return Ok(false);
     }
@@ -107,16 +107,16 @@ impl Writer {
     /// Creates a journal with its first record.
     pub(crate) fn create(
         health: &Arc<LogDirectoryHealth>,
-        durability: Durability,
+        kind: Kind,
         limits: Limits,
     ) -> io::Result<Self> {
         let (own, id) = (&health.journals, JournalId(crate::random::u64()));
         own.require_free(2 * FREE_JOURNALS_MIN * limits.file_bytes())?;
-        let created = fill(&own.path(id), id, durability, limits).and_then(|(file, end)| {
+        let created = fill(&own.path(id), id, kind.durability(), limits).and_then(|(file, end)| {
             atomic_file::sync_directory(own.directory())?;
             own.place().marks.add(own.directory(), id)?;
-            let journal = Journal::new((id, end), durability, limits, health.clone());
-            Ok(Self::new(journal, file))
+            let journal = Journal::new((id, end), kind, limits, health.clone());
+            Self::new(journal, file)
         });
         // If that fails too, the next start removes it.
         created.inspect_err(|_| drop(own.remove(id)))
@@ -142,12 +142,12 @@ impl DirectoryJournals {
     /// The size of their files, the part of that which a replay would read, and the part whose batches may not be in their
     /// segments yet.
     pub fn size_used_and_pending_bytes(&self) -> [u64; 3] {
-        let of_both = |n: usize| {
+        let of_all = |n: usize| {
             self.lives
                 .iter()
                 .map(move |it| it.bytes[n].load(Ordering::Relaxed))
         };
-        [0, 1, 2].map(|n| of_both(n).sum())
+        [0, 1, 2].map(|n| of_all(n).sum())
     }
 
     /// `None` if they are off.

@@ -3,10 +3,11 @@
 //!
 //! One thread does that, and runs the passes that write. The writer has a second thread, and the passes that sync a third.
 
+use super::marks::Marks;
 use super::passes::Pace;
 use super::queue::Journal;
 use super::writer::Writer;
-use super::{Durability, Limits};
+use super::{Durability, Kind, Limits};
 use crate::append::write::LogWriteFailure;
 use crate::directory::LogDirectory;
 use crate::directory::health::LogDirectoryHealth;
@@ -44,19 +45,19 @@ struct State {
     is_stopping: bool,
 }
 
-/// Counts the small writes of all shards that go to another log than the one before. Pure.
+/// Counts what the writes of all shards would gain by a journal. Pure.
 #[derive(Debug, Default)]
 struct Demand {
     last_log: usize,
     window_start_ms: i64,
     /// In the window before, and in the current one.
-    writes: [u32; 2],
+    amounts: [usize; 2],
 }
 
 /// What the first thread has.
 struct Keeper {
     health: Arc<LogDirectoryHealth>,
-    durability: Durability,
+    kind: Kind,
     /// The limit of the memory for requests, which pending bytes count against.
     memory_bytes: u64,
 }
@@ -76,11 +77,11 @@ pub fn stop<'a>(directories: impl IntoIterator<Item = &'a LogDirectory>) {
 }
 
 impl Life {
-    /// The journal for a small write of this log, if there is one. Otherwise the write counts towards creating it.
+    /// The journal for the next write of this log, if there is one. Otherwise the write counts towards creating it.
     pub(super) fn journal_for(
         &self,
         log: &Log,
-        durability: Durability,
+        kind: Kind,
         now: TimestampMs,
     ) -> Option<Arc<Journal>> {
         if self.is_between_journals.load(Relaxed) || log.is_offline() {
@@ -90,18 +91,17 @@ impl Life {
         if state.thread.is_some() || state.is_stopping {
             return state.journal.clone().filter(|it| !it.is_closed());
         }
-        // A rotating disk makes fewer than 100 syncs in a second.
-        let writes_min = match durability {
-            Durability::Written => 500,
-            Durability::Synced => 25,
+        let address = std::ptr::from_ref(log).addr();
+        let is_needed = match kind {
+            Kind::Small => state.demand.add_write(address, now, 500),
+            // A rotating disk makes fewer than 100 syncs in a second.
+            Kind::Synced => state.demand.add_write(address, now, 25),
+            Kind::Large => state.demand.add(log.queue.bytes(), now, 16 << 20),
         };
-        if state
-            .demand
-            .add(std::ptr::from_ref(log).addr(), now, writes_min)
-        {
+        if is_needed {
             let keeper = Keeper {
                 health: log.health.clone(),
-                durability,
+                kind,
                 memory_bytes: ring::buffer::pool().limit_bytes() as u64,
             };
             // If that fails, the demand must last again.
@@ -147,10 +147,11 @@ impl Life {
 impl Keeper {
     fn run(self) {
         self.life().publish(None);
+        let directories = (self.health.journals.marks()).map_or(1, Marks::directory_count);
+        let limits = Limits::of(self.kind, self.memory_bytes / directories as u64);
         let mut last_error = None;
         loop {
-            let limits = Limits::of(self.durability);
-            match Writer::create(&self.health, self.durability, limits) {
+            match Writer::create(&self.health, self.kind, limits) {
                 Ok(writer) => {
                     last_error = None;
                     self.use_and_remove(writer);
@@ -168,7 +169,7 @@ impl Keeper {
     fn use_and_remove(&self, writer: Writer) {
         let (journal, mut threads) = (writer.journal.clone(), Vec::new());
         let file = self.health.journals.path(journal.id);
-        tracing::info!(file = %file.display(), durability = ?self.durability, "created a journal");
+        tracing::info!(file = %file.display(), kind = ?self.kind, "created a journal");
         let used = self.start_threads(writer, &mut threads).and_then(|()| {
             self.life().publish(Some(&journal));
             self.write_and_check(&journal)
@@ -199,7 +200,7 @@ impl Keeper {
             writer.run();
             Ok(())
         })?);
-        if self.durability == Durability::Synced {
+        if self.kind == Kind::Synced {
             let pace = Pace::of_syncs(journal.limits);
             threads.push(spawn_unpinned("journal-syncs", move || {
                 while !journal.is_closed() {
@@ -247,7 +248,7 @@ impl Keeper {
                 next_line = Instant::now() + LINE_INTERVAL;
                 tracing::info!(
                     directory = %totals.directory().display(),
-                    "a journal or the memory for requests is full, so some small batches are written one by one"
+                    "a journal or the memory for requests is full, so some batches go to their segments at once"
                 );
             }
         }
@@ -277,7 +278,7 @@ impl Keeper {
         let behind = |passes| journal.positions(|it| it.end() - it.reached_by(passes));
         let now = [
             journal.limits.file_bytes(),
-            behind(self.durability),
+            behind(journal.durability()),
             behind(Durability::Written),
         ];
         for (gauge, bytes) in self.life().bytes.iter().zip(now) {
@@ -288,29 +289,35 @@ impl Keeper {
     fn warn(&self, error: &dyn std::fmt::Display) {
         tracing::warn!(
             directory = %self.health.journals.directory().display(), %error,
-            "cannot use a journal, so small batches take more time; trying again each minute"
+            "cannot use a journal, so writes take more time; trying again each minute"
         );
     }
 
     fn life(&self) -> &Life {
-        &self.health.journals.lives[self.durability as usize]
+        &self.health.journals.lives[self.kind as usize]
     }
 }
 
 impl Demand {
-    /// Counts a write to the log at this address. Returns whether two windows in a row have had `writes_min`.
-    fn add(&mut self, log: usize, now: TimestampMs, writes_min: u32) -> bool {
+    /// Counts a write to the log at this address, if the one before was to another log.
+    fn add_write(&mut self, log: usize, now: TimestampMs, writes_min: usize) -> bool {
+        let is_other = std::mem::replace(&mut self.last_log, log) != log;
+        self.add(is_other.into(), now, writes_min)
+    }
+
+    /// Returns whether two windows in a row have had `amount_min`.
+    fn add(&mut self, amount: usize, now: TimestampMs, amount_min: usize) -> bool {
         let age_ms = (now.0 - self.window_start_ms).abs();
         if age_ms >= WINDOW_MS {
             let before = if age_ms < 2 * WINDOW_MS {
-                self.writes[1]
+                self.amounts[1]
             } else {
                 0
             };
-            (self.window_start_ms, self.writes) = (now.0, [before, 0]);
+            (self.window_start_ms, self.amounts) = (now.0, [before, 0]);
         }
-        self.writes[1] += u32::from(std::mem::replace(&mut self.last_log, log) != log);
-        self.writes.iter().all(|it| *it >= writes_min)
+        self.amounts[1] += amount;
+        self.amounts.iter().all(|it| *it >= amount_min)
     }
 }
 
@@ -321,7 +328,7 @@ mod tests {
     /// For writes at these times, which go to `logs` in turn.
     fn is_needed(times_ms: impl Iterator<Item = i64>, logs: usize) -> bool {
         let (mut demand, mut writes) = (Demand::default(), times_ms.enumerate());
-        writes.any(|(n, ms)| demand.add(n % logs, TimestampMs(ms), 500))
+        writes.any(|(n, ms)| demand.add_write(n % logs, TimestampMs(ms), 500))
     }
 
     #[test]

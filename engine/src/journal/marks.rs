@@ -87,6 +87,10 @@ impl Marks {
         }
     }
 
+    pub(super) fn directory_count(&self) -> usize {
+        self.directories.len()
+    }
+
     fn online(&self) -> impl Iterator<Item = &Directory> {
         let is_online =
             |it: &&Directory| it.health.upgrade().is_some_and(|it| it.failure().is_none());

@@ -18,8 +18,12 @@ use std::time::{Duration, Instant};
 
 const SYNCS_PER_THREAD_MIN: usize = 16;
 const WRITES_PER_THREAD_MIN: usize = 128;
-/// A pass makes its next step when the journal has grown by this much.
-const STEP_BYTES: u64 = 1 << 20;
+/// A pass makes its next step when the journal has grown by at least this much.
+const STEP_BYTES_MIN: u64 = 1 << 20;
+/// The mean that a pass is to write to a segment. More would gain little, and fill the journal and the memory.
+const PIECE_BYTES_MAX: u64 = 4 << 20;
+/// With a lower mean, a journal would cost busy logs more than it saves.
+const PIECE_BYTES_MIN: u64 = 1 << 20;
 
 /// How long a pass may take.
 #[derive(Clone, Copy, Debug)]
@@ -46,6 +50,11 @@ impl Pace {
         Self { time, bytes }
     }
 
+    /// The number of busy logs that a journal takes.
+    pub(super) fn busy_logs_max(limits: Limits) -> usize {
+        (Self::of_syncs(limits).bytes / PIECE_BYTES_MIN) as usize
+    }
+
     /// The share of its segments that a pass is to have visited after `time`, in which the journal has grown by `bytes`.
     fn share(self, time: Duration, bytes: u64, has_grown_in_step: bool) -> f64 {
         let share = (time.div_duration_f64(self.time)).max(bytes as f64 / self.bytes as f64);
@@ -62,7 +71,7 @@ impl Journal {
     pub(crate) fn pass_if_grown(
         &self,
         durability: Durability,
-        pace: Pace,
+        mut pace: Pace,
         wait: Duration,
     ) -> io::Result<()> {
         let reached = self.positions(|it| it.reached_by(durability));
@@ -75,9 +84,14 @@ impl Journal {
         // A pass must not keep deleted segments open.
         let all = Vec::from_iter(self.attachments().iter().map(Arc::downgrade));
         let (began, mut visited, mut seen) = (Instant::now(), 0, start);
+        let count = all.len().max(1) as u64;
+        if durability == Durability::Written {
+            pace.bytes = pace.bytes.min(count * PIECE_BYTES_MAX);
+        }
+        let step_bytes = STEP_BYTES_MIN.max(pace.bytes.div_ceil(count));
         while visited < all.len() {
             let Some(end) =
-                self.wait_for_end(durability, seen + STEP_BYTES, pace.time / Pace::STEPS)
+                self.wait_for_end(durability, seen + step_bytes, pace.time / Pace::STEPS)
             else {
                 return Ok(());
             };
@@ -89,7 +103,7 @@ impl Journal {
         }
         self.positions(|it| {
             it.on_written(start);
-            if durability == self.durability {
+            if durability == self.durability() {
                 it.on_checkpoint(start);
             }
         });
@@ -113,7 +127,7 @@ impl Journal {
     pub(crate) fn detach_closed(&self) -> io::Result<()> {
         let mut closed = self.attachments().clone();
         closed.retain(|it| it.is_closed());
-        let detached = self.on_threads(&closed, self.durability, |it, _| it.detach());
+        let detached = self.on_threads(&closed, self.durability(), |it, _| it.detach());
         // Dropping one may close a file, which must not happen under the lock that shards take.
         let _forgotten = Vec::from_iter(self.attachments().extract_if(.., |it| it.is_detached()));
         detached
@@ -152,6 +166,8 @@ impl Journal {
         call: fn(&Attachment, Durability) -> io::Result<()>,
     ) -> io::Result<()> {
         let (kind, per_thread_min) = match durability {
+            // Direct writes wait for the device.
+            _ if all.iter().any(|it| it.allows_direct()) => (DiskCallKind::Sync, 1),
             Durability::Written => (DiskCallKind::Write, WRITES_PER_THREAD_MIN),
             Durability::Synced => (DiskCallKind::Sync, SYNCS_PER_THREAD_MIN),
         };

@@ -106,6 +106,7 @@ mod tests {
     const LIMITS: Limits = Limits {
         ring_bytes: 1000,
         record_bytes_max: 100,
+        direct_bytes_min: 0,
     };
 
     /// The assertions are the check. Shards hold their room for any time, and records take less than was reserved.

@@ -6,8 +6,9 @@
 
 use super::attachment::{Attached, Attachment};
 use super::format::{JournalId, Marker};
+use super::passes::Pace;
 use super::positions::Positions;
-use super::{Durability, Limits};
+use super::{Durability, Kind, Limits};
 use crate::append::write::LogWriteFailure;
 use crate::directory::health::LogDirectoryHealth;
 use crate::log::Log;
@@ -25,13 +26,15 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(crate) struct Journal {
     pub(crate) id: JournalId,
-    pub(crate) durability: Durability,
+    pub(crate) kind: Kind,
     pub(super) limits: Limits,
     pub(super) disk: MountedFileSystem,
     pub(super) health: Arc<LogDirectoryHealth>,
     /// The duration of the last synced write, until a shard takes it for the metrics.
     pub(super) sync_nanos: AtomicU64,
     attachments: Mutex<Vec<Arc<Attachment>>>,
+    /// Shared with the attachments of the logs that it has taken for being busy.
+    places: Arc<()>,
     last_number: AtomicU32,
     is_closed: AtomicBool,
     /// The entries with lower tickets are written. It does not change once `failure` is set.
@@ -83,18 +86,19 @@ pub(super) struct Added {
 impl Journal {
     pub(super) fn new(
         (id, end): (JournalId, u64),
-        durability: Durability,
+        kind: Kind,
         limits: Limits,
         health: Arc<LogDirectoryHealth>,
     ) -> Self {
         Self {
             id,
-            durability,
+            kind,
             limits,
             disk: health.journals.disk().expect("journals are on"),
             health,
             sync_nanos: AtomicU64::new(0),
             attachments: Mutex::default(),
+            places: Arc::default(),
             last_number: AtomicU32::new(0),
             is_closed: AtomicBool::new(false),
             written_tickets: AtomicU64::new(0),
@@ -118,6 +122,18 @@ impl Journal {
         !self.is_closed() && state.positions.reserve(bytes)
     }
 
+    /// Whether it takes this log for being busy, which then keeps its place until it is detached. Each such log must get a
+    /// large piece in a pass.
+    pub(super) fn has_place(&self, attachment: Option<&Attachment>) -> bool {
+        let is_free = || Arc::strong_count(&self.places) <= Pace::busy_logs_max(self.limits);
+        match attachment.filter(|it| self.has(it)) {
+            None => is_free(),
+            Some(own) => {
+                own.has_place() || (is_free() && own.place.set(self.places.clone()).is_ok())
+            }
+        }
+    }
+
     /// Begins to attach the log's active segment. The caller must hold room, so that a removal finds the attachment.
     pub(crate) fn attach(&self, log: &Log) -> Attached {
         let marker = Marker {
@@ -125,7 +141,7 @@ impl Journal {
             number: self.last_number.fetch_add(1, Relaxed).wrapping_add(1),
             segment: log.segments.active.base_offset,
         };
-        let attachment = Arc::new(Attachment::new(log, marker, self.durability, self.limits));
+        let attachment = Arc::new(Attachment::new(log, marker, self.kind, self.limits));
         self.attachments().push(attachment.clone());
         Attached(attachment)
     }
@@ -162,6 +178,10 @@ impl Journal {
     /// Whether entries for this attachment may be added.
     pub(crate) fn has(&self, attachment: &Attachment) -> bool {
         attachment.marker.journal == self.id && !attachment.is_closed()
+    }
+
+    pub(crate) fn durability(&self) -> Durability {
+        self.kind.durability()
     }
 
     pub(super) fn is_closed(&self) -> bool {

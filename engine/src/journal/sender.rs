@@ -3,13 +3,14 @@
 //!
 //! Invariants: entries are added only within the room that the sender holds, and it holds none after a turn.
 
-use super::Durability;
+use super::Kind;
 use super::attachment::Attachment;
 use super::format::{ENTRY_HEADER_BYTES, Entry, HEADER_BYTES, PAGE_BYTES};
 use super::queue::{Added, Entries, Journal};
 use crate::append::copies::{CHUNK_BYTES, Copier, Kept};
 use crate::append::write::LogWriteFailure;
 use crate::append::write_buffers::NewBatches;
+use bytes::Bytes;
 use protocol::ids::{Offset, Position};
 use ring::MountedFileSystem;
 use std::cell::RefCell;
@@ -21,7 +22,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-/// An entry is in one copy.
+/// Larger batches of an entry have a copy of their own.
 pub(crate) const BATCHES_BYTES_MAX: usize = CHUNK_BYTES - ENTRY_HEADER_BYTES;
 /// The entries of a turn may be a record of their own, whose padding ends at a page.
 const RECORD_OVERHEAD_BYTES: u64 = HEADER_BYTES as u64 + PAGE_BYTES;
@@ -35,18 +36,19 @@ pub(crate) struct Sender {
 
 #[derive(Default)]
 struct State {
-    /// Those of this turn.
+    /// Those of this turn. Each has at most the size of a record.
+    full: Vec<Entries>,
     open: Entries,
     open_bytes: u64,
     /// The writes of this turn that got no room. After the first it asks for no more.
     overflows: u64,
     /// Has the last entries of `open`.
     copier: Copier,
-    /// The tickets of the turns that are not written yet.
+    /// The tickets of the queued [`Entries`] that are not written yet.
     queued: VecDeque<u64>,
-    /// The number of the turns before those.
-    written_turns: u64,
-    /// That of all later turns.
+    /// The number of those before them.
+    written: u64,
+    /// That of all later ones.
     failure: Option<LogWriteFailure>,
     waiting: Vec<Waker>,
 }
@@ -58,7 +60,9 @@ pub(crate) struct NewEntry<'a> {
     pub(crate) position: Position,
     pub(crate) offset: Offset,
     pub(crate) batches: NewBatches<'a>,
-    /// Whether readers get their copy.
+    /// Their own copy, if they have one.
+    pub(crate) copy: Option<Bytes>,
+    /// Whether readers get the copy that is made otherwise.
     pub(crate) is_kept: bool,
     /// Whether the log is durable up to `offset`.
     pub(crate) is_flushed: bool,
@@ -67,7 +71,8 @@ pub(crate) struct NewEntry<'a> {
 /// Ends when the journal has an entry. [`Sender::submit`] and [`Sender::complete`] must be called meanwhile.
 pub(crate) struct EntryWrite {
     sender: Rc<Sender>,
-    turn: u64,
+    /// That of its [`Entries`] among the sender's.
+    number: u64,
 }
 
 impl Sender {
@@ -76,13 +81,24 @@ impl Sender {
         Self { journal, state }
     }
 
+    /// No entry has more bytes of batches.
+    pub(crate) fn entry_bytes_max(&self) -> usize {
+        (self.journal.limits.record_bytes_max - RECORD_OVERHEAD_BYTES) as usize - ENTRY_HEADER_BYTES
+    }
+
     /// Returns whether it holds room for a further entry with `bytes` of batches.
     pub(crate) fn reserve(&self, bytes: usize) -> bool {
         let (state, bytes_max) = (
             &mut *self.state.borrow_mut(),
             self.journal.limits.record_bytes_max,
         );
-        let needed = RECORD_OVERHEAD_BYTES + state.open_bytes + (ENTRY_HEADER_BYTES + bytes) as u64;
+        let alone = RECORD_OVERHEAD_BYTES + (ENTRY_HEADER_BYTES + bytes) as u64;
+        if state.open_bytes > 0 && state.open_bytes + alone > bytes_max {
+            state.open.copies.extend(state.copier.take());
+            state.full.push(std::mem::take(&mut state.open));
+            state.open_bytes = 0;
+        }
+        let needed = state.open_bytes + alone;
         let (held, wanted) = (
             state.open.reserved_bytes,
             needed.next_multiple_of(bytes_max / RESERVATIONS_PER_RECORD),
@@ -105,7 +121,7 @@ impl Sender {
     /// Adds an entry. Returns its write, and the place of its batches if they are kept.
     pub(crate) fn add(self: Rc<Self>, entry: NewEntry<'_>) -> (EntryWrite, Option<Kept>) {
         let mut state = self.state.borrow_mut();
-        let turn = state.written_turns + state.queued.len() as u64;
+        let number = state.written + (state.queued.len() + state.full.len()) as u64;
         let State {
             open,
             open_bytes,
@@ -118,9 +134,9 @@ impl Sender {
             RECORD_OVERHEAD_BYTES + *open_bytes <= open.reserved_bytes,
             "an entry of {bytes} bytes has no room"
         );
-        open.copies
-            .extend(copier.reserve(ENTRY_HEADER_BYTES + bytes));
-        let awaits_flush = self.journal.durability == Durability::Synced && !entry.is_flushed;
+        let copied_bytes = if entry.copy.is_some() { 0 } else { bytes };
+        (open.copies).extend(copier.reserve(ENTRY_HEADER_BYTES + copied_bytes));
+        let awaits_flush = self.journal.kind == Kind::Synced && !entry.is_flushed;
         let header = Entry::header(
             attachment.marker.number,
             entry.position,
@@ -128,8 +144,17 @@ impl Sender {
             awaits_flush,
         );
         copier.add([header.as_flattened(), &[]]);
-        let (start, kept) = (copier.open_bytes(), entry.is_kept.then(|| copier.keep()));
-        entry.batches.copy_to(copier);
+        let (start, kept) = match entry.copy {
+            Some(_) => {
+                open.copies.extend(copier.take());
+                (0, None)
+            }
+            None => {
+                let place = (copier.open_bytes(), entry.is_kept.then(|| copier.keep()));
+                entry.batches.copy_to(copier);
+                place
+            }
+        };
         open.list.push(Added {
             attachment,
             position: entry.position,
@@ -137,8 +162,15 @@ impl Sender {
             copy: open.copies.len(),
             bytes: start..start + bytes,
         });
+        open.copies.extend(entry.copy);
         drop(state);
-        (EntryWrite { sender: self, turn }, kept)
+        (
+            EntryWrite {
+                sender: self,
+                number,
+            },
+            kept,
+        )
     }
 
     /// Queues the entries of this turn. The writer uses `waker` when [`Sender::complete`] has work.
@@ -146,6 +178,10 @@ impl Sender {
         let state = &mut *self.state.borrow_mut();
         if let overflows @ 1.. = std::mem::take(&mut state.overflows) {
             (self.journal.health.journals.overflows).fetch_add(overflows, Relaxed);
+        }
+        for mut full in state.full.drain(..) {
+            full.waker = Some(waker.clone());
+            state.queued.extend(self.journal.queue(&mut full, 0));
         }
         if state.open.reserved_bytes == 0 {
             return;
@@ -174,7 +210,7 @@ impl Sender {
         {
             state.queued.pop_front();
             match outcome {
-                Ok(()) => state.written_turns += 1,
+                Ok(()) => state.written += 1,
                 Err(failure) => state.failure = Some(failure.clone()),
             }
         }
@@ -195,7 +231,8 @@ impl Sender {
     /// Whether its journal takes no more entries, and all results were taken.
     pub(super) fn has_ended(&self) -> bool {
         let state = self.state.borrow();
-        self.journal.is_closed() && state.queued.is_empty() && state.open.reserved_bytes == 0
+        let has_room = !state.full.is_empty() || state.open.reserved_bytes > 0;
+        self.journal.is_closed() && state.queued.is_empty() && !has_room
     }
 }
 
@@ -204,14 +241,14 @@ impl EntryWrite {
         self.sender.journal.disk
     }
 
-    pub(crate) fn durability(&self) -> Durability {
-        self.sender.journal.durability
+    pub(crate) fn kind(&self) -> Kind {
+        self.sender.journal.kind
     }
 }
 
 impl std::fmt::Debug for EntryWrite {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} in turn {}", self.sender.journal.id, self.turn)
+        write!(f, "{} in list {}", self.sender.journal.id, self.number)
     }
 }
 
@@ -220,7 +257,7 @@ impl Future for EntryWrite {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let mut state = self.sender.state.borrow_mut();
-        if self.turn < state.written_turns {
+        if self.number < state.written {
             return Poll::Ready(Ok(()));
         }
         if let Some(failure) = &state.failure {

@@ -8,6 +8,8 @@ use super::queue::{Entries, Journal};
 use crate::append::write::LogWriteFailure;
 use crate::append::zeroes::ZEROES;
 use crate::disk;
+use bytes::BufMut;
+use ring::buffer::{AlignedBuffer, aligned};
 use std::fs::File;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
@@ -20,17 +22,20 @@ pub(crate) struct Writer {
     file: File,
     record: Vec<Entries>,
     /// The memory of a synced record, which a direct write needs in one piece.
-    aligned: Vec<u8>,
+    aligned: Option<AlignedBuffer>,
 }
 
 impl Writer {
-    pub(super) fn new(journal: Journal, file: File) -> Self {
-        Self {
+    pub(super) fn new(journal: Journal, file: File) -> io::Result<Self> {
+        let is_synced = journal.durability() == Durability::Synced;
+        Ok(Self {
+            aligned: is_synced
+                .then(|| aligned(journal.limits.record_bytes_max as usize))
+                .transpose()?,
             journal: Arc::new(journal),
             file,
             record: Vec::new(),
-            aligned: Vec::new(),
-        }
+        })
     }
 
     /// Ends when the journal is closed, and no entry is on its way.
@@ -65,7 +70,7 @@ impl Writer {
     fn write(&mut self, position: u64, checkpoint: u64) -> io::Result<u64> {
         let (journal, began) = (&*self.journal, Instant::now());
         let header = Header {
-            durability: journal.durability,
+            durability: journal.durability(),
             file_bytes: journal.limits.file_bytes() as u32,
             position,
             checkpoint,
@@ -87,16 +92,20 @@ impl Writer {
             .into_iter()
             .chain(copies)
             .chain([&ZEROES[..padded - bytes]]);
-        let mut slices = match journal.durability {
-            Durability::Written => pieces.map(IoSlice::new).collect(),
-            Durability::Synced => vec![IoSlice::new(align(pieces, padded, &mut self.aligned))],
+        let mut slices = match &mut self.aligned {
+            None => pieces.map(IoSlice::new).collect(),
+            Some(memory) => {
+                let mut rest = &mut memory[..padded];
+                pieces.for_each(|it| rest.put_slice(it));
+                vec![IoSlice::new(&memory[..padded])]
+            }
         };
         disk::write_vectored_at(
             &self.file,
             &mut slices,
             position % journal.limits.ring_bytes,
         )?;
-        if journal.durability == Durability::Synced {
+        if journal.durability() == Durability::Synced {
             (journal.sync_nanos).store(began.elapsed().as_nanos() as u64, Relaxed);
         }
         Ok(next)
@@ -116,18 +125,4 @@ impl Writer {
             }
         }
     }
-}
-
-/// Copies the pieces, which have `bytes`, to the start of a page of `memory`.
-fn align<'a, 'b>(
-    pieces: impl Iterator<Item = &'a [u8]>,
-    bytes: usize,
-    memory: &'b mut Vec<u8>,
-) -> &'b [u8] {
-    memory.clear();
-    memory.reserve(bytes + PAGE_BYTES as usize);
-    let skipped = memory.as_ptr().align_offset(PAGE_BYTES as usize);
-    memory.resize(skipped, 0);
-    pieces.for_each(|it| memory.extend_from_slice(it));
-    &memory[skipped..]
 }

@@ -257,6 +257,7 @@ impl LogLoader {
             queue: Default::default(),
             in_flight: None,
             journaling: Default::default(),
+            direct: Default::default(),
             has_lost_journal: false,
             has_lost_synced_journal: false,
             lost_end,

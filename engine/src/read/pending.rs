@@ -5,7 +5,7 @@
 
 use super::tail::TailSlice;
 use super::{LogReadRange, PendingLogRead, REACH_MAX, wanted_bytes};
-use crate::journal::attachment::Pending;
+use crate::journal::attachment::Batches;
 use crate::log::Log;
 use crate::segment::active::SegmentSearchStart;
 use crate::{SliceBatch, disk};
@@ -27,26 +27,8 @@ impl Log {
     /// `None` unless the first batch is pending.
     pub(super) fn read_pending(&self, from: &LogReadRange) -> Option<TailSlice> {
         let pending = self.journaling.attachment()?.pending();
-        let first = locate(&pending, from.offset)?;
-        let limit = match from.upper_bound < self.log_end {
-            true => locate(&pending, from.upper_bound)?.start,
-            false => self.segments.active.file.end(),
-        };
-        let (first_batch_bytes, available_bytes) = (first.end - first.start, limit - first.start);
-        let end = first.start + wanted_bytes(from, first_batch_bytes, available_bytes);
-        let entries = pending
-            .since(from.offset)?
-            .take_while(|it| it.position < end);
-        let pieces = entries.map(|it| {
-            let skipped = first.start.0.saturating_sub(it.position.0) as usize;
-            (it.bytes).slice(skipped..it.bytes.len().min((end - it.position) as usize))
-        });
-        Some(TailSlice {
-            pieces: pieces.filter(|it| !it.is_empty()).collect(),
-            len: end - first.start,
-            first_batch_bytes,
-            available_bytes,
-        })
+        let end = self.segments.active.file.end();
+        slice_of(|offset| pending.since(offset), from, end, self.log_end)
     }
 }
 
@@ -84,9 +66,36 @@ impl PendingLogRead {
     }
 }
 
-/// The place of the first pending batch that ends at or after `offset`.
-fn locate(pending: &Pending, offset: Offset) -> Option<Range<Position>> {
-    let entry = pending.since(offset)?.next()?;
+/// Reads from consecutive writes in memory, which reach `log_end` at `end`. `since` returns them from the one with an offset on.
+pub(crate) fn slice_of<'a, I: Iterator<Item = &'a Batches>>(
+    since: impl Fn(Offset) -> Option<I>,
+    from: &LogReadRange,
+    end: Position,
+    log_end: Offset,
+) -> Option<TailSlice> {
+    let locate = |offset| locate(since(offset)?.next()?, offset);
+    let first = locate(from.offset)?;
+    let limit = match from.upper_bound < log_end {
+        true => locate(from.upper_bound)?.start,
+        false => end,
+    };
+    let (first_batch_bytes, available_bytes) = (first.end - first.start, limit - first.start);
+    let end = first.start + wanted_bytes(from, first_batch_bytes, available_bytes);
+    let entries = since(from.offset)?.take_while(|it| it.position < end);
+    let pieces = entries.map(|it| {
+        let skipped = first.start.0.saturating_sub(it.position.0) as usize;
+        (it.bytes).slice(skipped..it.bytes.len().min((end - it.position) as usize))
+    });
+    Some(TailSlice {
+        pieces: pieces.filter(|it| !it.is_empty()).collect(),
+        len: end - first.start,
+        first_batch_bytes,
+        available_bytes,
+    })
+}
+
+/// The place of the first batch that ends at or after `offset`.
+fn locate(entry: &Batches, offset: Offset) -> Option<Range<Position>> {
     let batch = SliceBatch::all(&entry.bytes).find(|it| it.last_offset >= offset)?;
     Some(entry.position + batch.bytes.start..entry.position + batch.bytes.end)
 }

@@ -39,7 +39,7 @@ pub struct TailSlice {
 }
 
 impl Log {
-    /// What [`Log::read`] would return, if there is nothing to read, or the batches are few and recent, or pending.
+    /// What [`Log::read`] would return, if there is nothing to read, or the batches are in memory.
     pub fn read_tail(&self, from: &LogReadRange) -> Option<TailSlice> {
         if from.offset < self.local_start_offset() || from.offset > self.log_end {
             return None;
@@ -48,7 +48,8 @@ impl Log {
             self.segments.active.tail.on_read();
             return Some(TailSlice::default());
         }
-        self.read_kept(from).or_else(|| self.read_pending(from))
+        let recent = self.read_uncached(from).or_else(|| self.read_kept(from));
+        recent.or_else(|| self.read_pending(from))
     }
 
     fn read_kept(&self, from: &LogReadRange) -> Option<TailSlice> {

@@ -42,6 +42,8 @@ pub(crate) struct FileWrite {
     pub(crate) file: File,
     pub(crate) position: u64,
     pub(crate) pieces: Pieces,
+    /// Whether they bypass the page cache.
+    pub(crate) is_direct: bool,
     pub(crate) write_back: Option<write_back::Step>,
     pub(crate) space: Option<SpaceChange>,
 }
@@ -104,10 +106,10 @@ impl ActiveFile {
         self.written += bytes as u32;
     }
 
-    /// Plans what follows when the pending bytes have reached the file.
-    pub(crate) fn begin_write_back(&mut self) -> FileWrite {
+    /// Plans the writeback of what a journal's passes have written, which is all before `end`.
+    pub(crate) fn begin_write_back(&mut self, end: Position) -> FileWrite {
         FileWrite {
-            write_back: self.due_write_back(self.readable.0.into()),
+            write_back: self.due_write_back(end.0.into()),
             ..FileWrite::new(self.file.clone(), self.readable, Pieces::new())
         }
     }
@@ -188,13 +190,17 @@ impl ActiveFile {
         self.reservation.clone()
     }
 
-    /// At the same pace, the blocks that records have used stop counting for the limit.
-    fn due_write_back(&mut self, end: u64) -> Option<write_back::Step> {
-        let step = self.write_back.due(end)?;
+    /// The blocks that records have used stop counting for the limit.
+    pub(crate) fn count_used_blocks(&self) {
         if let Some(reservation) = &self.reservation {
             reservation.keep(self.unused_bytes());
         }
-        Some(step)
+    }
+
+    fn due_write_back(&mut self, end: u64) -> Option<write_back::Step> {
+        self.write_back
+            .due(end)
+            .inspect(|_| self.count_used_blocks())
     }
 
     fn on_cut(&mut self) {
@@ -217,6 +223,7 @@ impl FileWrite {
             file,
             position: position.0.into(),
             pieces,
+            is_direct: false,
             write_back: None,
             space: None,
         }

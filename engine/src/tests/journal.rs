@@ -2,21 +2,24 @@
 
 mod cases;
 mod copies;
+mod direct;
 mod large_records;
 mod random;
 mod sample;
 mod verify;
 
-use super::world::{Stop, World, keyed};
+use super::world::{Stop, World, keyed, keyed_with};
 use super::*;
 use crate::append::flush::LogFlushScope;
+use crate::append::route::Way;
+use crate::direct::Bypass;
 use crate::directory::meta_properties::{JournalMark, MetaProperties, MetaPropertiesVersion};
 use crate::journal::Durability::{self, Synced, Written};
 use crate::journal::passes::Pace;
 use crate::journal::queue::Journal;
 use crate::journal::sender::Sender;
 use crate::journal::writer::Writer;
-use crate::journal::{Limits, Replayed, Setting, configure, replay_offline, unmark_offline};
+use crate::journal::{Kind, Limits, Replayed, Setting, configure, replay_offline, unmark_offline};
 use crate::{LogWriteResult, PlannedLogWrite};
 use protocol::ids::BrokerId;
 use std::cell::RefCell;
@@ -27,6 +30,7 @@ use std::time::Duration;
 const LIMITS: Limits = Limits {
     ring_bytes: 40 << 10,
     record_bytes_max: 8 << 10,
+    direct_bytes_min: 200,
 };
 
 const AT_ONCE: Pace = Pace {
@@ -48,7 +52,7 @@ struct Open {
 
 impl Open {
     fn create(log: &Log, limits: Limits) -> std::io::Result<Rc<Self>> {
-        let writer = Writer::create(&log.health, durability_of(log), limits)?;
+        let writer = Writer::create(&log.health, kind_of(log), limits)?;
         let journal = writer.journal.clone();
         let senders = [(); 2].map(|()| Rc::new(Sender::new(journal.clone())));
         let writer = RefCell::new(writer);
@@ -59,9 +63,12 @@ impl Open {
         }))
     }
 
-    /// The sender of the log with this index, if it has got room for the log's queued appends.
-    fn sender_for(&self, at: usize, log: &Log) -> Option<Rc<Sender>> {
-        Some(self.senders[at % 2].clone()).filter(|it| it.reserve(log.queue.bytes()))
+    /// The way of the log with this index. It has a sender if that has got room for the log's queued appends.
+    fn way_for(&self, at: usize, log: &Log) -> Way {
+        Way {
+            sender: Some(self.senders[at % 2].clone()).filter(|it| it.reserve(log.queue.bytes())),
+            bypass: Bypass::Off,
+        }
     }
 
     /// Writes what the shards have added.
@@ -136,7 +143,7 @@ impl Shard {
     fn journal(&self, durability: Durability) -> Option<Rc<Open>> {
         self.journals
             .iter()
-            .find(|it| it.durability == durability)
+            .find(|it| it.durability() == durability)
             .cloned()
     }
 
@@ -163,21 +170,31 @@ impl Shard {
         mut is_small: impl FnMut(usize) -> bool,
     ) -> Result<(), Stop> {
         let (mut writes, time) = (Vec::new(), world.tick());
-        let append = keyed((time % 3) as u8, time);
         for at in 0..self.logs.len() {
             let journal = self.journal(durability_of(&self.logs[at]));
-            self.logs[at].enqueue(append.clone()).map_err(|_| Stop)?;
-            let sender = journal
-                .filter(|_| is_small(at))
-                .and_then(|it| it.sender_for(at, &self.logs[at]));
-            writes.push(self.logs[at].plan_write(NOW, sender).unwrap());
+            let (log, key) = (&mut self.logs[at], (time % 3) as u8);
+            let append = match is_direct(log) {
+                // Some begin and end in one block, and the others in two.
+                true => keyed_with(key + 1, time, (time as usize * 977) % 3800),
+                false => keyed(key, time),
+            };
+            log.enqueue(append).map_err(|_| Stop)?;
+            let journal = journal.filter(|_| is_small(at));
+            let mut way = journal.map_or_else(Way::default, |it| it.way_for(at, log));
+            if is_direct(log) {
+                log.journaling
+                    .attachment()
+                    .inspect(|it| it.allow_direct(true));
+                way.bypass = way.sender.as_ref().map_or(Bypass::Now, |_| Bypass::Behind);
+            }
+            writes.push(log.plan_write(NOW, way).unwrap());
         }
         let mut errors = Vec::new();
         for (log, write) in self.logs.iter_mut().zip(writes) {
             let journal = self
                 .journals
                 .iter()
-                .find(|it| it.durability == durability_of(log));
+                .find(|it| it.durability() == durability_of(log));
             let written = run_beside(journal, write);
             let (offset, mut done) = (log.log_end_offset().0, Vec::new());
             log.finish_write(written, &mut done);
@@ -199,7 +216,7 @@ impl Shard {
         for journal in self
             .journals
             .iter()
-            .filter(|it| durability == Written || it.durability == Synced)
+            .filter(|it| durability == Written || it.durability() == Synced)
         {
             world.step(|_| journal.pass_if_grown(durability, AT_ONCE, Duration::ZERO))?;
             world.step(|_| journal.note_position(0))?;
@@ -226,6 +243,17 @@ fn run_beside(journal: Option<&Rc<Open>>, write: PlannedLogWrite) -> LogWriteRes
     })
 }
 
+fn is_direct(log: &Log) -> bool {
+    log.topic_partition().topic.starts_with("direct")
+}
+
+fn kind_of(log: &Log) -> Kind {
+    match durability_of(log) {
+        Written => Kind::Small,
+        Synced => Kind::Synced,
+    }
+}
+
 fn durability_of(log: &Log) -> Durability {
     if log.config().flush_records == 1 {
         Synced
@@ -245,6 +273,19 @@ pub(super) fn write_and_replay(world: &mut World) -> Result<(), Stop> {
     shard.turns(world, 1)?;
     shard.pass(world, Written)?;
     shard.turns(world, 2)?;
+    drop(shard);
+    world.open()?;
+    world.load().map(drop)
+}
+
+pub(super) fn write_directly(world: &mut World) -> Result<(), Stop> {
+    let mut shard = Shard::start(world, &["direct-synced", "direct"])?;
+    shard.turns(world, 4)?;
+    shard.pass(world, Written)?;
+    shard.turns(world, 2)?;
+    shard.turn(world, |_| false)?;
+    shard.turns(world, 2)?;
+    shard.pass(world, Synced)?;
     drop(shard);
     world.open()?;
     world.load().map(drop)

@@ -11,8 +11,9 @@ use crate::disk::fault::{DiskCallSite, InjectedDiskCallFault};
 use test_rng::Rng;
 
 /// Excludes scenarios that damage files, and truncations, which no flush makes durable.
-const SCENARIOS: [&str; 9] = [
+const SCENARIOS: [&str; 10] = [
     "journal",
+    "direct",
     "write and come back",
     "large",
     "transactions and a kill",

@@ -42,6 +42,11 @@ pub(super) const ALL: &[Scenario] = &[
         steps: super::journal::write_and_replay,
     },
     Scenario {
+        name: "direct",
+        before: |_| Ok(()),
+        steps: super::journal::write_directly,
+    },
+    Scenario {
         name: "damaged journal",
         before: super::journal::damaged_before,
         steps: super::journal::verify_and_replay,

@@ -89,6 +89,11 @@ pub(super) fn config(topic: &str) -> Arc<LogConfig> {
             flush_records: 1,
             ..small
         },
+        "direct" | "direct-synced" => LogConfig {
+            segment_bytes_max: 30_000,
+            flush_records: if topic == "direct" { i64::MAX } else { 1 },
+            ..small
+        },
         "short" => LogConfig {
             retention_ms_max: Some(1000),
             ..small
@@ -103,11 +108,15 @@ pub(super) fn partition(topic: &str) -> TopicPartition {
 
 /// A batch of one record with a key.
 pub(super) fn keyed(key: u8, timestamp: i64) -> AppendRequest {
+    keyed_with(key, timestamp, 60)
+}
+
+pub(super) fn keyed_with(key: u8, timestamp: i64, value_bytes: usize) -> AppendRequest {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(&NewRecord {
         timestamp: TimestampMs(timestamp),
         key: Some(&[key]),
-        value: Some(&[key; 60]),
+        value: Some(&vec![key; value_bytes]),
         ..NewRecord::default()
     });
     of_client(builder.finish().into())

@@ -32,7 +32,8 @@ impl BusyLogs {
             lock_program();
         }
         partitions.retain(|it| it.log().is_ok_and(|log| log.has_reserved_space()));
-        let is_left = engine::expire_copies() || !partitions.is_empty();
+        let is_left =
+            engine::expire_copies() | engine::expire_direct_buffers() | !partitions.is_empty();
         for (disk, partitions) in by_disk(partitions) {
             if self.0.borrow().contains(&disk) {
                 continue;

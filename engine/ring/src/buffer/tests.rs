@@ -27,8 +27,8 @@ fn buffers_grow_and_keep_their_contents() {
             }
             buffer.advance(part);
         }
-        assert_eq!(capacities[..8], CLASS_BYTES);
-        assert_eq!(capacities[8..], [16 << 20, 32 << 20]);
+        assert_eq!(capacities[..CLASS_BYTES.len()], CLASS_BYTES);
+        assert_eq!(capacities[CLASS_BYTES.len()..], [16 << 20, 32 << 20]);
         assert_eq!(pool().in_use_bytes(), 32 << 20);
         // Each part began at a multiple of four bytes, so the words are consecutive.
         for (i, word) in buffer.chunks_exact(4).enumerate() {

@@ -1,4 +1,4 @@
-//! Random histories of three logs on two shards, which end with a fault at a random call. The replay gets a fault too.
+//! Random histories of three logs on two shards, two of which may bypass the page cache. They end with a fault at a random call. The replay gets a fault too.
 
 use super::*;
 use crate::disk::fault::{self, InjectedDiskCallFault};
@@ -8,15 +8,18 @@ use crate::journal::replay::markers_in;
 use rustix::io::Errno;
 use test_rng::Rng;
 
-const TOPICS: [&str; 3] = ["synced", "also-synced", "written"];
+type Topics = [&'static str; 3];
+
+const CACHED: Topics = ["synced", "also-synced", "written"];
+const DIRECT: Topics = ["synced", "direct-synced", "direct"];
 const STEPS: usize = 50;
 /// Few histories and few replays have more calls.
 const CALLS_MAX: [u64; 2] = [1000, 50];
 
-fn history(world: &mut World, rng: &mut Rng) -> Result<(), Stop> {
-    let mut shard = Shard::start(world, &TOPICS)?;
+fn history(world: &mut World, topics: Topics, rng: &mut Rng) -> Result<(), Stop> {
+    let mut shard = Shard::start(world, &topics)?;
     for _ in 0..STEPS {
-        let at = rng.below(TOPICS.len());
+        let at = rng.below(topics.len());
         match rng.below(41) {
             0..20 => shard.turns(world, 1)?,
             20..26 => shard.turn(world, |_| !rng.one_in(4))?,
@@ -91,17 +94,17 @@ fn any_fault(rng: &mut Rng, calls_max: u64) -> (u64, InjectedDiskCallFault) {
     )
 }
 
-fn run_seed(seed: u64) {
+fn run_seed(topics: Topics, seed: u64) {
     let (mut world, mut rng) = (World::new(), Rng::scrambled(seed));
     let root = world.root.path().to_owned();
     let faults = CALLS_MAX.map(|it| any_fault(&mut rng, it));
     // The model has one batch that may exist for each offset, and a refused one would be a second.
     let may_lose_power = faults[0].1 == InjectedDiskCallFault::Crash;
     fault::watch(Some(faults[0]));
-    let _ = history(&mut world, &mut rng);
+    let _ = history(&mut world, topics, &mut rng);
     let durable = fault::unwatch().durable;
     let has_markers = |topic: &&str| markers_in(&world.path(topic)).is_ok_and(|it| !it.is_empty());
-    assert!(!TOPICS.iter().any(has_markers) || is_marked(&world));
+    assert!(!topics.iter().any(has_markers) || is_marked(&world));
     let has_lost_power = may_lose_power && rng.one_in(2);
     let (durable, lines) = captured_log::during(|| {
         if has_lost_power {
@@ -135,7 +138,14 @@ fn run_seed(seed: u64) {
 #[test]
 fn no_fault_loses_a_promised_record_or_brings_back_a_removed_one() {
     for seed in test_rng::seeds(100, 10_000) {
-        test_rng::with_seed(seed, run_seed);
+        test_rng::with_seed(seed, |seed| run_seed(CACHED, seed));
+    }
+}
+
+#[test]
+fn nor_does_one_with_direct_writes() {
+    for seed in test_rng::seeds(100, 10_000) {
+        test_rng::with_seed(seed, |seed| run_seed(DIRECT, seed));
     }
 }
 

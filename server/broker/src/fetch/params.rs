@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use config::replication::ReadReplicaSelectionPolicy;
+use engine::ReaderId;
 use protocol::ids::{BrokerEpoch, BrokerId};
 use protocol::messages::fetch::in_frame::FetchRequest;
 
@@ -83,6 +84,10 @@ impl FetchParams {
             (CONSUMER, _) => (FetchIsolation::ReadUncommitted, near()),
         };
         let read = ReadParams {
+            reader: match replica {
+                0.. => ReaderId::of(replica),
+                _ => ReaderId::of(request.peer),
+            },
             isolation,
             follower: (replica >= 0).then_some(FetchingReplica {
                 broker: BrokerId(replica),

@@ -1,6 +1,6 @@
 //! Writes the queued appends of all partitions of a shard. At the end of a turn it starts one write for each log, and it
 //! completes those of a disk together, so that their responses and the fetches that they wake need one pass. Under load
-//! the small ones are entries for a journal, which all shards share (`engine/journal`).
+//! most are entries for a journal, which all shards share (`engine/journal`).
 //!
 //! One task does that for the whole shard. Only a write with more steps than adding batches, such as a roll, gets a task
 //! of its own. Invariant: a partition is here only while its `task_states::Writer` is busy, and only once.
@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use engine::journal::{Durability, Senders};
+use engine::journal::{self, Senders};
 use engine::{CompletedAppend, RunningLogWrite};
 use node::{TopicIdPartition, clock};
 use ring::event::{LocalNotify, first_of};
@@ -43,7 +43,7 @@ type Writes = Vec<(Rc<Partition>, RunningLogWrite)>;
 /// Writes of one turn to one disk: to its segments, which the kernel makes in order, or to one kind of journal.
 struct Group {
     disk: MountedFileSystem,
-    journal: Option<Durability>,
+    journal: Option<journal::Kind>,
     bytes: usize,
     writes: Writes,
     _pending: PendingWrite,

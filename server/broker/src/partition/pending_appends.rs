@@ -82,6 +82,11 @@ impl PendingAppends {
         (self.unwritten.iter().take(count)).any(|it| it.1.acks == Acks::All)
     }
 
+    /// Whether all unwritten appends have acks=all.
+    pub(super) fn has_only_acks_all(&self) -> bool {
+        self.unwritten.iter().all(|it| it.1.acks == Acks::All)
+    }
+
     /// The number of appends that wait for the high watermark.
     pub(super) fn uncommitted(&self) -> usize {
         self.uncommitted.len()

@@ -48,8 +48,12 @@ impl Partition {
                 return Some(release);
             }
             if log.has_queued() {
-                let syncs = state.role.leader().is_some_and(Leader::syncs_acks_all);
-                let needed = match syncs && state.appends.has_acks_all(usize::MAX) {
+                let leader = state.role.leader();
+                if leader.is_some_and(|it| it.isr().len() < it.replica_count()) {
+                    log.on_missing_reader(now);
+                }
+                let syncs = leader.is_some_and(Leader::syncs_acks_all);
+                let needed = match syncs && state.appends.has_only_acks_all() {
                     true => Durability::Synced,
                     false => Durability::Written,
                 };

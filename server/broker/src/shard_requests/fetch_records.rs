@@ -9,8 +9,8 @@ mod read_result;
 mod remote_plan;
 
 use engine::log::Log;
-use engine::{LogRead, LogReadError, LogReadRange};
-use node::TopicIdPartition;
+use engine::{LogRead, LogReadError, LogReadRange, ReaderId};
+use node::{TopicIdPartition, clock};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::{EpochEnd, FollowerFetchPosition, ValidatedFollowerFetch, diverging_end};
@@ -91,6 +91,7 @@ pub struct ClientFormats {
 /// What applies to all partitions of a fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadParams {
+    pub reader: ReaderId,
     pub isolation: FetchIsolation,
     /// The follower that fetches; `None` for a consumer.
     pub follower: Option<FetchingReplica>,
@@ -138,10 +139,11 @@ impl ReadParams {
             return Ok(None);
         }
         let cold = self.find_records(&log, self.range(requested, result.upper_bound), result)?;
-        drop(log);
         if result.error != ErrorCode::None {
             return Ok(None);
         }
+        log.on_read(self.reader, requested.fetch_offset, clock::turn_ms());
+        drop(log);
         let Some(follower) = self.follower else {
             partition.on_sent(result.upper_bound);
             return Ok(cold);

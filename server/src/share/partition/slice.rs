@@ -10,7 +10,9 @@ use broker::partition::kafka_error;
 use broker::shard_requests::fetch_records::FetchIsolation;
 use broker::shard_requests::record_slice::RecordSlice;
 use broker::shard_requests::remote_reads::{RemoteRead, RemoteReads, RemoteRecords, add_aborted};
+use engine::ReaderId;
 use engine::{AbortedTransaction, LogReadError, LogReadRange};
+use node::clock;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
@@ -37,6 +39,7 @@ impl SharePartition {
     pub(super) async fn find(&self, range: LogReadRange) -> Result<Option<Found>, ErrorCode> {
         let look_up = {
             let log = self.partition.log()?;
+            log.on_read(ReaderId::of(&self.group), range.offset, clock::turn_ms());
             let look_up = || log.aborted_transactions(range.offset, range.upper_bound);
             self.settings.get().reads_committed.then(look_up)
         };
