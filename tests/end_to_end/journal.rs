@@ -1,6 +1,7 @@
 //! Shows: what a journal has acknowledged survives kills, power losses and full disks, and no other broker starts without it.
 
 mod coordinators;
+mod direct;
 mod shards;
 
 use std::fs;
@@ -9,7 +10,7 @@ use std::path::Path;
 use chiplog_tests::ballast::Ballast;
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::fetched::{Isolation, fetch_partition};
-use chiplog_tests::journal_load::{Load, PARTITIONS, TOPIC, journal_files};
+use chiplog_tests::journal_load::{Load, PARTITIONS, SMALL, Shape, TOPIC, journal_files};
 use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::{KafkaRelease, Node, Setup, Target};
 use chiplog_tests::raw::{batch, produce_to, try_end_offset};
@@ -36,7 +37,8 @@ fn a_power_loss_costs_only_records_without_a_flush() {
 
 #[test]
 fn kafka_starts_only_after_the_replay() {
-    assert_refused_until_replay(setup().for_kafka_3(), Target::Kafka);
+    let node = start(setup().for_kafka_3(), WRITTEN);
+    assert_refused_until_replay(node, SMALL, Target::Kafka);
 }
 
 #[test]
@@ -302,7 +304,8 @@ mod long {
         let setup = crate::segments::kafka_4()
             .of(Target::Chiplog)
             .more_properties("num.shards=2\n");
-        assert_refused_until_replay(setup, Target::KafkaController(KafkaRelease::V4_4));
+        let kafka = Target::KafkaController(KafkaRelease::V4_4);
+        assert_refused_until_replay(start(setup, WRITTEN), SMALL, kafka);
     }
 }
 
@@ -362,9 +365,8 @@ fn power_losses(file_system: &str, syncs: Syncs, rounds: u64) -> Option<usize> {
     Some(lost)
 }
 
-fn assert_refused_until_replay(setup: Setup, kafka: Target) {
-    let mut node = start(setup, WRITTEN);
-    let load = Load::start(&node, &node.log_directory());
+fn assert_refused_until_replay(mut node: Node, shape: Shape, kafka: Target) {
+    let load = Load::start_with(shape, &node, &node.log_directory());
     node.kill();
     let acknowledged = load.stop();
     let logs = |node: &Node| {

@@ -1,10 +1,12 @@
-//! One client that sends a small batch to each partition in each request, and remembers what was acknowledged.
+//! One client that sends a batch to each partition in each request, and remembers what was acknowledged.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 
 use crate::batch::FetchedBatch;
 use crate::fetched::{Isolation, fetch_partition};
@@ -19,20 +21,52 @@ pub const PARTITIONS: i32 = 32;
 /// The broker sets the bytes of a batch before these.
 const UNCHANGED_FROM: usize = 16;
 
+/// What each request has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shape {
+    /// The first ones of the topic get a batch.
+    pub partitions: i32,
+    /// Each batch has one record of this size.
+    pub value_bytes: usize,
+    /// -1 or 1.
+    pub acks: i16,
+}
+
+/// For the journals of small writes.
+pub const SMALL: Shape = Shape {
+    partitions: PARTITIONS,
+    value_bytes: 1001,
+    acks: -1,
+};
+/// For a journal whose passes write directly.
+pub const LARGE: Shape = Shape {
+    partitions: 2,
+    value_bytes: 100_000,
+    acks: -1,
+};
+/// With syncs these go directly to their segments, and use no journal.
+pub const LARGEST: Shape = Shape {
+    value_bytes: 700_000,
+    ..LARGE
+};
+/// A faster load would only fill the disk.
+const BYTES_PER_S_MAX: f64 = 50e6;
+
 /// The running client.
 pub struct Load {
     requests: Arc<AtomicUsize>,
-    is_stopped: Arc<AtomicBool>,
+    /// Dropped to stop it.
+    running: mpsc::Sender<()>,
     thread: JoinHandle<Acknowledged>,
 }
 
 /// What it has sent, and how much of that was acknowledged.
-#[derive(Default)]
 pub struct Acknowledged {
     topic: &'static str,
+    shape: Shape,
     /// Each partition gets the same batch at an offset.
     sent: Vec<Vec<u8>>,
-    ends: [usize; PARTITIONS as usize],
+    ends: Vec<usize>,
 }
 
 impl Load {
@@ -43,31 +77,58 @@ impl Load {
 
     /// The same for another topic than [`TOPIC`].
     pub fn start_on(topic: &'static str, node: &Node, directory: &Path) -> Load {
-        let (requests, is_stopped) = (
-            Arc::new(AtomicUsize::new(0)),
-            Arc::new(AtomicBool::new(false)),
-        );
-        let (mut client, process) = (node.connect(), node.process_id());
-        let load = Load {
-            requests: requests.clone(),
-            is_stopped: is_stopped.clone(),
-            thread: thread::spawn(move || {
-                let mut all = Acknowledged {
-                    topic,
-                    ..Acknowledged::default()
-                };
-                while !is_stopped.load(SeqCst) && all.send(&mut client, process) {
-                    requests.fetch_add(1, SeqCst);
-                }
-                all
-            }),
-        };
-        for partition in 0..PARTITIONS {
-            let log = directory.join(format!("{topic}-{partition}"));
-            reach("a journal's marker", SOON, || journal_files(&log).pop());
+        Load::spawn(topic, SMALL, node).with_markers(topic, SMALL, directory)
+    }
+
+    /// Returns when the logs of the empty topic are written in the way that the shape is for.
+    pub fn start_with(shape: Shape, node: &Node, directory: &Path) -> Load {
+        let load = Load::spawn(TOPIC, shape, node);
+        if shape != LARGEST {
+            return load.with_markers(TOPIC, shape, directory);
         }
         load.wait_for_requests(20);
         load
+    }
+
+    fn spawn(topic: &'static str, shape: Shape, node: &Node) -> Load {
+        let (requests, (running, stop)) = (Arc::new(AtomicUsize::new(0)), mpsc::channel());
+        let (mut client, process) = (node.connect(), node.process_id());
+        let request_bytes = shape.partitions as usize * shape.value_bytes;
+        let interval = match shape {
+            SMALL => Duration::ZERO,
+            _ => Duration::from_secs_f64(request_bytes as f64 / BYTES_PER_S_MAX),
+        };
+        let mut all = Acknowledged {
+            topic,
+            shape,
+            sent: Vec::new(),
+            ends: vec![0; shape.partitions as usize],
+        };
+        Load {
+            requests: requests.clone(),
+            running,
+            thread: thread::spawn(move || {
+                let mut began = Instant::now();
+                while all.send(&mut client, process) {
+                    requests.fetch_add(1, SeqCst);
+                    let pause = interval.saturating_sub(began.elapsed());
+                    if stop.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
+                        break;
+                    }
+                    began = Instant::now();
+                }
+                all
+            }),
+        }
+    }
+
+    fn with_markers(self, topic: &str, shape: Shape, directory: &Path) -> Load {
+        for partition in 0..shape.partitions {
+            let log = directory.join(format!("{topic}-{partition}"));
+            reach("a journal's marker", SOON, || journal_files(&log).pop());
+        }
+        self.wait_for_requests(20);
+        self
     }
 
     /// Waits until `more` further requests are acknowledged.
@@ -82,7 +143,7 @@ impl Load {
 
     /// It also ends by itself, at the first error.
     pub fn stop(self) -> Acknowledged {
-        self.is_stopped.store(true, SeqCst);
+        drop(self.running);
         self.thread.join().unwrap()
     }
 }
@@ -91,7 +152,7 @@ impl Acknowledged {
     /// The number of records that the node does not have. Panics if it has one that was not sent.
     pub fn count_lost(&self, node: &Node) -> usize {
         let mut client = node.connect();
-        let ends = (0..).zip(self.ends);
+        let ends = (0..).zip(&self.ends);
         ends.map(|(partition, end)| end.saturating_sub(self.read(&mut client, partition)))
             .sum()
     }
@@ -137,15 +198,17 @@ impl Acknowledged {
     /// Returns whether all batches were acknowledged.
     fn send(&mut self, client: &mut Connection, process: u32) -> bool {
         let offset = self.sent.len();
-        let records = batch(&[format!("{process:100} {offset:900}").as_bytes()]);
+        let text = format!("{process:10} {offset:10} ");
+        let value = text.repeat(self.shape.value_bytes.div_ceil(text.len()));
+        let records = batch(&[&value.as_bytes()[..self.shape.value_bytes]]);
         let head = Body::new()
             .i16(-1)
-            .i16(-1)
+            .i16(self.shape.acks)
             .i32(30_000)
             .i32(1)
             .string(self.topic)
-            .i32(PARTITIONS);
-        let body = (0..PARTITIONS).fold(head, |body, it| body.i32(it).bytes(&records));
+            .i32(self.shape.partitions);
+        let body = (0..self.shape.partitions).fold(head, |body, it| body.i32(it).bytes(&records));
         self.sent.push(records);
         let Ok(mut response) = client.try_ask(PRODUCE, 3, &body) else {
             return false;
