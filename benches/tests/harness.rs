@@ -240,6 +240,7 @@ fn the_bare_broker_serves_every_record_that_retention_has_kept() {
             memory_bytes,
             retention,
             journal,
+            direct: None,
         };
         let address = filled_bare_broker(dir.path(), options, 5_000);
         let mut admin = BenchAdminClient::connect_to(address).expect("connection");
@@ -263,5 +264,30 @@ fn the_bare_broker_serves_every_record_that_retention_has_kept() {
                 "{options:?}"
             );
         }
+    }
+}
+
+/// More than a tail has, so the first records are read from several files.
+#[test]
+fn the_bare_broker_serves_the_records_that_it_has_written_directly() {
+    for mode in [broker::DirectMode::Behind, broker::DirectMode::Synced] {
+        let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("directory");
+        let options = broker::Options {
+            partitions: 1,
+            memory_bytes: 0,
+            retention: Some(Retention {
+                segment_bytes: 8 << 20,
+                retention_bytes: u64::MAX,
+            }),
+            journal: None,
+            direct: Some(mode),
+        };
+        let address = filled_bare_broker(dir.path(), options, 200_000);
+        let report = run_consume(consume::ConsumeBenchOptions {
+            bootstrap_server: address.to_string(),
+            check_crc: true,
+            ..defaults()
+        });
+        assert_eq!(report.expect("consume").records, 200_000, "{mode:?}");
     }
 }

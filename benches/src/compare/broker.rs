@@ -43,6 +43,8 @@ pub struct Setup {
     /// In a cluster its id, and the controller listeners of the nodes 1, 2 and 3.
     pub voter: Option<(usize, [SocketAddr; NODES])>,
     pub tls_listener: Option<SocketAddr>,
+    /// Whether chiplog syncs for acks=all without an in-sync follower, as by default. Kafka never does.
+    pub has_durable_acks: bool,
     /// More lines of its configuration.
     pub settings: String,
 }
@@ -195,7 +197,10 @@ fn prepare(side: &Side, setup: &Setup, dir: &Path, address: SocketAddr) -> Resul
     let settings = settings(side, setup, dir, address)?;
     match &side.program {
         Program::Chiplog(binary) => {
-            write(settings)?;
+            write(format!(
+                "{settings}\nchiplog.durable.acks={}\n",
+                setup.has_durable_acks
+            ))?;
             if setup.voter.is_some() {
                 format_storage_with(Command::new(binary).arg("storage"), &config)?;
             }

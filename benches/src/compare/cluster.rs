@@ -25,8 +25,8 @@ pub fn start(side: &Side, settings: &str, dir: &Path) -> Result<Vec<Broker>> {
     for id in 1..=NODES {
         let setup = Setup {
             voter: Some((id, voters)),
-            tls_listener: None,
             settings: settings.to_owned(),
+            ..Setup::default()
         };
         nodes.push(Broker::spawn(side, &setup, &dir.join(id.to_string()))?);
     }

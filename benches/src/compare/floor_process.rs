@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use benches::floor::broker::{self as bare_broker, JournalKind};
+use benches::floor::broker::{self as bare_broker, DirectMode, JournalKind};
 use benches::floor::segments::Retention;
 use clap::{Args, value_parser};
 use generator::admin_client::BenchAdminClient;
@@ -42,6 +42,9 @@ pub struct Options {
     /// Respond after one write to a journal, and write the partitions' files later.
     #[arg(long)]
     pub journal: Option<JournalKind>,
+    /// Write with O_DIRECT, from 16 MiB of memory for each partition.
+    #[arg(long, conflicts_with = "journal")]
+    pub direct: Option<DirectMode>,
     /// Begin a new file after this many bytes.
     #[arg(long, requires = "retention_bytes")]
     pub segment_bytes: Option<u64>,
@@ -66,6 +69,7 @@ impl Arguments {
         let options = bare_broker::Options {
             partitions: options.partitions,
             journal: options.journal,
+            direct: options.direct,
             memory_bytes: usize::from(options.memory_mib) << 20,
             retention: limits.map(|(segment_bytes, retention_bytes)| Retention {
                 segment_bytes,
@@ -83,6 +87,7 @@ impl FloorProcess {
         let own = std::env::current_exe().context("looking for the own program")?;
         fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
         let journal = options.journal.map(|it| format!("--journal={it:?}"));
+        let direct = options.direct.map(|it| format!("--direct={it:?}"));
         let segment = options.segment_bytes;
         let retention = options.retention_bytes;
         let mut command = Command::new(own);
@@ -91,7 +96,7 @@ impl FloorProcess {
             .arg(dir)
             .arg(format!("--partitions={}", options.partitions))
             .arg(format!("--memory-mib={}", options.memory_mib))
-            .args(journal.map(|it| it.to_lowercase()))
+            .args(journal.or(direct).map(|it| it.to_lowercase()))
             .args(segment.map(|it| format!("--segment-bytes={it}")))
             .args(retention.map(|it| format!("--retention-bytes={it}")));
         let output = dir.join("output.log");

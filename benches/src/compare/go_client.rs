@@ -10,6 +10,7 @@ use generator::{BenchError, IoErrorContextExt, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::child_process::BenchChildProcess;
+use crate::thread_cpu::ThreadCpuMeter;
 
 const SOURCES: [(&str, &str); 3] = [
     ("go.mod", include_str!("../../../tests/clients/go/go.mod")),
@@ -38,7 +39,7 @@ pub struct Load {
     pub record_bytes: u64,
     pub linger_ms: u32,
     pub keyed: bool,
-    pub consumed: bool,
+    pub consumers: u32,
     pub ends_on_time: bool,
 }
 
@@ -56,11 +57,12 @@ pub struct Report {
     pub longest_ms_by_second: Vec<f64>,
 }
 
-/// What the measured part of a load has cost the brokers.
+/// What the measured part of a load has cost the brokers, with the kernel's threads: writeback and reclaim belong to no process.
 pub struct Cost {
     pub total: BenchCpuAndMemoryCost,
     /// The part of the CPU time in user mode.
     pub user_us_per_record: f64,
+    pub kernel_threads_seconds_per_gb: f64,
 }
 
 impl GoClient {
@@ -97,17 +99,21 @@ impl GoClient {
             &self.dir.join(format!("{}.log", load.topic)),
         )?;
         let mut lines = BufReader::new(output).lines().map_while(Result::ok);
+        let doing = "reading the brokers' cost";
+        let mut kernel = ThreadCpuMeter::of_kernel().context(doing)?;
         let mut next = || -> Result<_> {
             let line = lines.next().ok_or_else(|| process.failure("ended"))?;
             Ok((
                 line,
-                ProcessResourceUsage::of_all(pids).context("reading the brokers' cost")?,
+                ProcessResourceUsage::of_all(pids).context(doing)?,
+                kernel.take().context(doing)?.seconds(),
             ))
         };
-        let ((_, before), (line, after)) = (next()?, next()?);
+        let ((_, before, _), (line, mut after, kernel_seconds)) = (next()?, next()?);
+        after.cpu_seconds += kernel_seconds;
         let report: Report = serde_json::from_str(&line).map_err(|_| process.failure(&line))?;
         let (sent, consumed) = (report.records_ever, report.records_consumed);
-        if load.consumed && consumed != sent {
+        if consumed != sent * i64::from(load.consumers) {
             return Err(BenchError::Unusable(format!(
                 "{sent} records were acknowledged, and {consumed} consumed"
             )));
@@ -122,6 +128,7 @@ impl GoClient {
             Cost {
                 total,
                 user_us_per_record,
+                kernel_threads_seconds_per_gb: kernel_seconds * 1e9 / bytes as f64,
             },
         ))
     }

@@ -34,7 +34,7 @@ pub fn run(
     scenario: Scenario,
     servers: &Servers<'_>,
     seconds_max: u32,
-    round: impl Fn(&str) -> Result<Figures>,
+    mut round: impl FnMut(&str) -> Result<Figures>,
 ) -> Result<WarmUp> {
     let (side, begun) = (servers.side.name, Nanos::now());
     let subject = format!("{} {side}", scenario.name());

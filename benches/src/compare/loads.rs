@@ -1,6 +1,6 @@
 //! The load of each scenario, one run of it with franz-go, and the values that the run gives.
 
-use benches::floor::broker::JournalKind;
+use benches::floor::broker::{DirectMode, JournalKind};
 use benches::floor::segments::Retention;
 use generator::admin_client::{
     BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, BenchTopicWithLeaders,
@@ -12,11 +12,12 @@ use crate::go_client::{Cost, GoClient, Load, Report};
 use crate::options::Options;
 use crate::results::Figures;
 use crate::scenario::Scenario::{
-    self, Bulk, ColdRead, FailOver, Keyed, Keyed1000, KeyedDurable, KeyedReplicated, KeyedTls,
-    OneInFlight, Startup, Steady, SteadyReplicated,
+    self, Bulk, BulkDurable, ColdRead, FailOver, Keyed, Keyed1000, KeyedDurable, KeyedReplicated,
+    KeyedTls, OneInFlight, Startup, Steady, SteadyConsumed, SteadyDurable, SteadyFanOut,
+    SteadyFast, SteadyReplicated,
 };
 use crate::servers::Servers;
-use crate::{disturbances, memory_warm_up, topic};
+use crate::{disturbances, topic};
 
 pub const CPU_PER_RECORD: &str = "broker CPU-us/record";
 pub const CPU_PER_GB: &str = "broker CPU-s/GB";
@@ -54,7 +55,7 @@ pub fn of(scenario: Scenario, options: &Options) -> Load {
         rate: 20_000,
         linger_ms: 5,
         keyed: true,
-        consumed: true,
+        consumers: 1,
         ..one_producer.clone()
     };
     let replicated = |load: Load| Load {
@@ -64,10 +65,23 @@ pub fn of(scenario: Scenario, options: &Options) -> Load {
     };
     match scenario {
         Steady => steady,
+        SteadyFast => Load {
+            rate: steady.rate * 3 / 2,
+            ..steady
+        },
+        SteadyConsumed | SteadyDurable => Load {
+            consumers: 1,
+            ..steady
+        },
+        SteadyFanOut => Load {
+            rate: steady.rate.div_ceil(2),
+            consumers: 4,
+            ..steady
+        },
         SteadyReplicated => replicated(steady),
         Keyed | Keyed1000 | KeyedDurable | KeyedTls => keyed,
         KeyedReplicated => replicated(keyed),
-        Bulk | ColdRead => Load {
+        Bulk | BulkDurable | ColdRead => Load {
             records: (options.produce_gb * 1e6) as u64,
             linger_ms: 10,
             ..one_producer
@@ -91,12 +105,6 @@ pub fn send(
 ) -> Result<(Figures, Report)> {
     let replicas = servers.brokers.len().max(1) as u64;
     let retained = (options.retained_gb * 1e9) as u64;
-    // The dirty pages of the last run must not affect this one.
-    rustix::fs::sync();
-    if !options.skip_memory_touch {
-        let written = load.records.max(load.rate * load.seconds as u64) * load.record_bytes;
-        memory_warm_up::touch_again((written * replicas * 3 / 2).min(2 * retained));
-    }
     let partitions = match scenario {
         Keyed1000 => 1000,
         _ if load.keyed => KEYED_PARTITIONS,
@@ -106,7 +114,7 @@ pub fn send(
         segment_bytes: ACTIVE_SEGMENTS_BYTES / u64::from(partitions),
         retention_bytes: retained / u64::from(partitions) / replicas,
     };
-    let has_retention = matches!(scenario, KeyedDurable | Steady | SteadyReplicated);
+    let has_retention = scenario == KeyedDurable || (load.rate > 0 && !load.keyed);
     let run = Run {
         scenario,
         client,
@@ -179,6 +187,13 @@ impl Run<'_> {
                 KeyedDurable => Some(JournalKind::Synced),
                 _ => self.load.keyed.then_some(JournalKind::Written),
             },
+            direct: match self.scenario {
+                BulkDurable | SteadyDurable => Some(DirectMode::Synced),
+                Bulk | Steady | SteadyFast | SteadyConsumed | SteadyFanOut => {
+                    Some(DirectMode::Behind)
+                }
+                _ => None,
+            },
             segment_bytes: self.retention.map(|it| it.segment_bytes),
             retention_bytes: self.retention.map(|it| it.retention_bytes),
         };
@@ -208,7 +223,7 @@ impl Run<'_> {
         }
         if self.scenario == ColdRead {
             evict()?;
-            (load.producers, load.consumed) = (0, true);
+            (load.producers, load.consumers) = (0, 1);
             (report, cost) = self.client.run(&load, pids)?;
         }
         let mut figures = figures(&load, &report, &cost);
@@ -233,6 +248,10 @@ fn figures(load: &Load, report: &Report, cost: &Cost) -> Figures {
         ],
         false => vec![
             (CPU_PER_GB, cost.total.cpu_seconds_per_gb),
+            (
+                "of that in the kernel's threads",
+                cost.kernel_threads_seconds_per_gb,
+            ),
             (MB_PER_S, per_second * load.record_bytes as f64 / 1e6),
         ],
     };

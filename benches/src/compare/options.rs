@@ -76,7 +76,7 @@ pub struct Options {
     /// Run servers only on core 0, and clients only on core 1.
     #[arg(long)]
     pin: bool,
-    /// Do not write to all free memory first; see benches/README.md.
+    /// Do not hold most memory and fill the page cache before each run; see benches/README.md.
     #[arg(long)]
     pub skip_memory_touch: bool,
     /// Add busy loops, pauses of nodes and lost packets to steady-replicated and keyed-replicated, and count elections; needs root and nft.
@@ -168,8 +168,7 @@ impl Options {
             name,
             label: name.to_owned(),
             program: Program::Chiplog(binary),
-            // Kafka and the bare broker do not sync for acks=all.
-            overrides: [&["chiplog.durable.acks=false".to_owned()], overrides].concat(),
+            overrides: overrides.to_vec(),
             affinity: self.affinity(0),
         })
     }

@@ -1,38 +1,59 @@
-//! Allocates all memory of a virtual machine before the measurement.
+//! Keeps the page cache full, as it is on a node that has run for a while.
 //!
-//! A hypervisor allocates a guest's memory page by page, when the guest first writes to it. On the
-//! development machine this costs 3 CPU-seconds per GB, so a broker that fills new page cache would
-//! pay five times the usual cost of a write. All free memory is therefore written to and freed
-//! once, and again before each run as much as the run will use.
+//! There each new page replaces an old one. Free memory would spare a broker that work, and on a virtual machine it can cost
+//! several times as much as an append, since the hypervisor has to allocate it. So the harness holds all memory but
+//! [`CACHE_BYTES`], which is less than retention keeps, and fills the rest before each run.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+use generator::{IoErrorContextExt, Result};
 
 use crate::machine::memory_kib;
 
-/// Memory that is not touched, so that nothing is evicted.
-const LEAVE_KIB: u64 = 1024 * 1024;
+const CACHE_BYTES: u64 = 2500 << 20;
+/// For three JVMs.
+const START_BYTES: u64 = 6 << 30;
 /// The size of an allocation.
-const CHUNK_BYTES: usize = 64 * 1024 * 1024;
+const CHUNK_BYTES: usize = 64 << 20;
 
-/// Writes to almost all free memory, and frees it.
-pub fn touch_free() {
-    let bytes = free_bytes();
-    eprintln!("touching {} MiB of free memory", bytes / 1024 / 1024);
-    touch(bytes);
+/// The memory that the harness holds.
+#[derive(Default)]
+pub struct PageCache(Vec<Vec<u8>>);
+
+impl PageCache {
+    /// Leaves enough memory for servers that start.
+    pub fn make_room(&mut self) {
+        self.release_until(START_BYTES);
+    }
+
+    /// Fills it with the holes of a file in `dir`, which takes no disk.
+    pub fn fill(&mut self, dir: &Path) -> Result<()> {
+        self.release_until(CACHE_BYTES);
+        while available_bytes() > CACHE_BYTES + 2 * CHUNK_BYTES as u64 {
+            self.0.push(std::hint::black_box(vec![1; CHUNK_BYTES]));
+        }
+        let path = dir.join("holes");
+        let read = || {
+            File::create(&path)?.set_len(memory_kib("MemFree") * 1024)?;
+            io::copy(
+                &mut io::BufReader::with_capacity(1 << 20, File::open(&path)?),
+                &mut io::sink(),
+            )
+        };
+        // The pages of the last run's file become free.
+        let _ = fs::remove_file(&path);
+        read().map(drop).context("filling the page cache")
+    }
+
+    fn release_until(&mut self, available: u64) {
+        let missing = available.saturating_sub(available_bytes());
+        let chunks = (missing as usize).div_ceil(CHUNK_BYTES);
+        self.0.truncate(self.0.len().saturating_sub(chunks));
+    }
 }
 
-/// Writes to up to `bytes_max` bytes of free memory. A guest that reports free pages returns them
-/// to its hypervisor within seconds.
-pub fn touch_again(bytes_max: u64) {
-    touch(free_bytes().min(bytes_max));
-}
-
-fn touch(bytes: u64) {
-    let touched: Vec<Vec<u8>> = (0..bytes / CHUNK_BYTES as u64)
-        .map(|_| vec![1; CHUNK_BYTES])
-        .collect();
-    // Prevents the compiler from removing the writes.
-    std::hint::black_box(&touched);
-}
-
-fn free_bytes() -> u64 {
-    memory_kib("MemFree").saturating_sub(LEAVE_KIB) * 1024
+fn available_bytes() -> u64 {
+    memory_kib("MemAvailable") * 1024
 }

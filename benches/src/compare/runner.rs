@@ -11,11 +11,12 @@ use crate::broker::{Broker, Setup};
 use crate::go_client::GoClient;
 use crate::machine::MachineDescription;
 use crate::options::Options;
+use crate::page_cache::PageCache;
 use crate::results::{Figures, Results};
 use crate::scenario::Scenario;
 use crate::servers::Servers;
 use crate::side::Side;
-use crate::{binary_cache, child_process, fail_over, jvm_warm_up, loads, memory_warm_up};
+use crate::{binary_cache, child_process, fail_over, jvm_warm_up, loads};
 
 pub const START_MS: &str = "start to first response, ms";
 pub const IDLE_MIB: &str = "resident when idle, MiB";
@@ -49,6 +50,7 @@ pub fn measure(options: &Options, plan: &[Comparison<'_>]) -> Result<Results> {
         options,
         dir: &dir,
         client: None,
+        page_cache: PageCache::default(),
         results: Results::new(MachineDescription::describe(&dir)),
     };
     let outcome = runner.run(plan);
@@ -64,14 +66,12 @@ struct Runner<'a> {
     dir: &'a Path,
     /// Built for the first load, since the other scenarios need no Go.
     client: Option<GoClient>,
+    page_cache: PageCache,
     results: Results,
 }
 
 impl Runner<'_> {
     fn run(&mut self, plan: &[Comparison<'_>]) -> Result<()> {
-        if !self.options.skip_memory_touch {
-            memory_warm_up::touch_free();
-        }
         child_process::set_affinity(self.options.client_affinity())?;
         let mut running: Vec<Servers<'_>> = Vec::new();
         for &Comparison {
@@ -85,6 +85,9 @@ impl Runner<'_> {
                 !it.can_serve(scenario) || !sides.iter().any(|side| side.name == it.side.name)
             }) {
                 servers.remove()?;
+            }
+            if earlier.len() < sides.len() {
+                self.page_cache.make_room();
             }
             match scenario {
                 Scenario::Startup => self.startup(sides)?,
@@ -133,9 +136,14 @@ impl Runner<'_> {
             None => self.client.insert(GoClient::build(&self.dir.join("go"))?),
         };
         let load = loads::of(scenario, options);
-        let send = |servers: &Servers<'_>, name: &str, seconds| {
+        let mut send = |servers: &Servers<'_>, name: &str, seconds| {
             let mut load = load.clone();
             (load.topic, load.seconds) = (format!("{}-{name}", scenario.name()), seconds);
+            // The dirty pages of the last run must not affect this one.
+            rustix::fs::sync();
+            if !options.skip_memory_touch {
+                self.page_cache.fill(self.dir)?;
+            }
             loads::send(scenario, load, options, client, servers)
         };
         // Just before the runs, since another load makes a JVM discard compiled code.

@@ -3,8 +3,8 @@
 use clap::ValueEnum;
 use serde::Serialize;
 
-/// What is measured, in the order of the runs. Steady is the last on its brokers, since the disk is busy with its
-/// deletions for a while.
+/// What is measured, in the order of the runs. The steady ones are the last on their brokers, since the disk is busy
+/// with their deletions for a while.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(into = "&str")]
 pub enum Scenario {
@@ -27,6 +27,16 @@ pub enum Scenario {
     ColdRead,
     /// 200 MB/s for a minute, while segments of 256 MiB roll and retention deletes.
     Steady,
+    /// Steady at one and a half times its rate.
+    SteadyFast,
+    /// Steady with a consumer at the tail.
+    SteadyConsumed,
+    /// Steady at half its rate, with four consumers at the tail.
+    SteadyFanOut,
+    /// Bulk with chiplog's default settings, with which it syncs. So does the bare broker, and Kafka does not.
+    BulkDurable,
+    /// The same for steady-consumed.
+    SteadyDurable,
     /// Keyed at a quarter of its rate, on three combined nodes.
     KeyedReplicated,
     /// Steady at a quarter of its rate, on three combined nodes.
@@ -39,6 +49,11 @@ impl Scenario {
     /// Whether franz-go sends its load to three nodes.
     pub fn is_replicated(self) -> bool {
         matches!(self, Self::KeyedReplicated | Self::SteadyReplicated)
+    }
+
+    /// Whether chiplog keeps `chiplog.durable.acks`.
+    pub fn has_durable_acks(self) -> bool {
+        matches!(self, Self::BulkDurable | Self::SteadyDurable)
     }
 
     /// Whether the bare broker can take part. It has no TLS and no replication, and its start shows nothing.
@@ -58,6 +73,11 @@ impl Scenario {
             Self::Bulk => "bulk",
             Self::ColdRead => "cold-read",
             Self::Steady => "steady",
+            Self::SteadyFast => "steady-fast",
+            Self::SteadyConsumed => "steady-consumed",
+            Self::SteadyFanOut => "steady-fan-out",
+            Self::BulkDurable => "bulk-durable",
+            Self::SteadyDurable => "steady-durable",
             Self::KeyedReplicated => "keyed-replicated",
             Self::SteadyReplicated => "steady-replicated",
             Self::FailOver => "fail-over",

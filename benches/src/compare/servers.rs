@@ -33,15 +33,17 @@ pub struct Servers<'a> {
 enum Shape {
     OneNode,
     OneNodeWithTls,
+    OneDurableNode,
     ThreeNodes,
 }
 
 impl<'a> Servers<'a> {
     /// Starts the brokers that `scenario` needs, with their files below `dir`.
     pub fn start(side: &'a Side, scenario: Scenario, dir: &Path) -> Result<Self> {
-        let (dir, shape) = (dir.join(side.name), Shape::of(scenario));
+        let (dir, shape) = (dir.join(side.name), Shape::of(scenario, side));
         let mut setup = Setup {
             settings: SETTINGS.to_owned(),
+            has_durable_acks: scenario.has_durable_acks(),
             ..Setup::default()
         };
         let mut tls = None;
@@ -71,7 +73,7 @@ impl<'a> Servers<'a> {
     /// Whether they are the brokers that the load of `scenario` needs.
     pub fn can_serve(&self, scenario: Scenario) -> bool {
         !matches!(scenario, Scenario::Startup | Scenario::FailOver)
-            && self.shape == Shape::of(scenario)
+            && self.shape == Shape::of(scenario, self.side)
     }
 
     pub fn pids(&self) -> Vec<u32> {
@@ -85,10 +87,11 @@ impl<'a> Servers<'a> {
 }
 
 impl Shape {
-    fn of(scenario: Scenario) -> Self {
+    fn of(scenario: Scenario, side: &Side) -> Self {
         match scenario {
             Scenario::KeyedTls => Self::OneNodeWithTls,
             _ if scenario.is_replicated() => Self::ThreeNodes,
+            _ if scenario.has_durable_acks() && !side.is_kafka() => Self::OneDurableNode,
             _ => Self::OneNode,
         }
     }

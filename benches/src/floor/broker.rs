@@ -6,7 +6,9 @@
 //! chiplog is compared with it, so it must not use `ring`, the engine, or the generated code of Produce and Fetch.
 //! It checks no sequences, stores no index and recovers nothing. An invalid request ends it.
 
+mod cached;
 mod connection;
+mod direct;
 mod fetch;
 mod journal;
 mod produce;
@@ -27,7 +29,10 @@ use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::floor::segments::Retention;
+use cached::Cached;
 use connection::Connection;
+use direct::Direct;
+pub use direct::DirectMode;
 pub use journal::JournalKind;
 use storage::Storage;
 
@@ -51,6 +56,8 @@ pub struct Options {
     pub retention: Option<Retention>,
     /// Without one each batch is written to its partition's file before its response.
     pub journal: Option<JournalKind>,
+    /// Bypasses the page cache, with its own memory and journal.
+    pub direct: Option<DirectMode>,
 }
 
 /// Serves producers and consumers, with the files in `dir`, until a request is invalid or a write fails.
@@ -59,7 +66,10 @@ pub fn serve(listener: TcpListener, dir: &Path, options: Options) -> Result<Infa
     let mut broker = Broker {
         address: listener.local_addr().context("listening")?,
         epoll: epoll::create(epoll::CreateFlags::CLOEXEC).context("listening")?,
-        storage: Storage::create(dir, options)?,
+        storage: match options.direct {
+            Some(mode) => Box::new(Direct::create(dir, options, mode)?),
+            None => Box::new(Cached::create(dir, options)?),
+        },
         connections: Vec::new(),
         unanswered: Vec::new(),
     };
@@ -95,7 +105,7 @@ fn raise_file_limit() -> Result<()> {
 struct Broker {
     address: SocketAddr,
     epoll: OwnedFd,
-    storage: Storage,
+    storage: Box<dyn Storage>,
     /// By token; `None` once closed.
     connections: Vec<Option<Connection>>,
     /// The tokens of the connections that have unsent responses or a waiting fetch.
@@ -123,14 +133,14 @@ impl Broker {
         if !connection.has_waiting_fetch() {
             self.unanswered.push(token);
         }
-        connection.handle_requests(&mut self.storage, self.address)
+        connection.handle_requests(&mut *self.storage, self.address)
     }
 
     fn respond(&mut self) -> Result<()> {
         for &token in &self.unanswered {
             let slot = &mut self.connections[token];
             if let Some(connection) = slot {
-                connection.complete_fetch_if_due(&mut self.storage)?;
+                connection.complete_fetch_if_due(&mut *self.storage)?;
                 if connection.send().is_err() {
                     *slot = None;
                 }

@@ -1,4 +1,4 @@
-//! Where the bare broker keeps batches: the newest in one circular buffer, and all in their partitions' files.
+//! The bare broker's storage in the page cache: the newest batches are in one circular buffer, and all in their partitions' files.
 //!
 //! A batch is copied once, into the buffer. Its write and the responses to consumers take it from there. With a
 //! `journal`, a partition's file gets its batches later, in one write.
@@ -13,6 +13,7 @@ use protocol::batch::BASE_OFFSET_AT;
 
 use super::Options;
 use super::journal::Journal;
+use super::storage::{FoundBatch, Storage, unknown};
 use super::wire::{FileSlice, Responses};
 use super::write_ring::{Write, WriteRing};
 use crate::floor::segments::Log;
@@ -20,7 +21,7 @@ use crate::floor::segments::Log;
 /// A partition with this much pending is written before its turn.
 const PENDING_BYTES_MAX: u64 = 256 << 10;
 
-pub struct Storage {
+pub struct Cached {
     partitions: Vec<Partition>,
     memory: Vec<u8>,
     /// The index in `memory` for the next batch.
@@ -31,13 +32,6 @@ pub struct Storage {
     unwritten: Vec<UnwrittenBatch>,
     ring: WriteRing,
     journal: Option<Journal>,
-}
-
-/// A batch that `find` has returned, valid until the next write.
-#[derive(Clone, Copy)]
-pub struct FoundBatch {
-    partition: usize,
-    index: usize,
 }
 
 struct Partition {
@@ -66,7 +60,7 @@ struct UnwrittenBatch {
     position: u64,
 }
 
-impl Storage {
+impl Cached {
     pub fn create(dir: &Path, options: Options) -> Result<Self> {
         assert!(u32::try_from(options.memory_bytes).is_ok());
         let create = |index| {
@@ -91,65 +85,6 @@ impl Storage {
             unwritten: Vec::new(),
             ring: WriteRing::new(),
         })
-    }
-
-    /// Copies a batch of `records` into memory, and returns the base offset that it gets.
-    pub fn append(&mut self, partition: i32, batch: &[u8], records: u32) -> Result<i64> {
-        let base_offset = self.end_offset(partition)?;
-        if self.head + batch.len() > self.memory.len() {
-            if batch.len() > self.memory.len() {
-                let said = format!("a batch of {} bytes exceeds the memory", batch.len());
-                return Err(BenchError::Unusable(said));
-            }
-            // The next lap would overwrite them.
-            self.write_all()?;
-            (self.head, self.lap) = (0, self.lap + 1);
-        } else if (self.head..self.head + batch.len()).contains(&(self.memory.len() / 2)) {
-            self.write_all()?;
-        }
-        let memory = self.head..self.head + batch.len();
-        let copy = &mut self.memory[memory.clone()];
-        copy.copy_from_slice(batch);
-        copy[BASE_OFFSET_AT..][..8].copy_from_slice(&base_offset.to_be_bytes());
-        let state = &mut self.partitions[partition as usize];
-        state.end_offset += i64::from(records);
-        state.batches.push_back(Batch {
-            base_offset,
-            position: state.log.end_position(),
-            lap: self.lap,
-            at: memory.start as u32,
-            bytes: batch.len() as u32,
-        });
-        self.head = memory.end;
-        self.batches_appended += 1;
-        self.unwritten.push(UnwrittenBatch {
-            partition: partition as usize,
-            memory,
-            position: state.log.reserve(batch.len()),
-        });
-        Ok(base_offset)
-    }
-
-    /// Writes each appended batch to the journal or to its partition's file, and waits for that.
-    pub fn write_appended(&mut self) -> Result<()> {
-        if self.journal.is_some() {
-            return self.write_journal();
-        }
-        let writes = self.unwritten.iter().map(|batch| Write {
-            file: self.partitions[batch.partition].log.active(),
-            bytes: &self.memory[batch.memory.clone()],
-            position: batch.position,
-        });
-        if let Err(error) = self.ring.write_all(writes) {
-            return Err(error).context("writing batches");
-        }
-        for batch in self.unwritten.drain(..) {
-            let state = &mut self.partitions[batch.partition];
-            if state.log.is_full() {
-                state.roll()?;
-            }
-        }
-        Ok(())
     }
 
     /// Also writes the partitions that are due.
@@ -200,9 +135,67 @@ impl Storage {
         let active = self.partitions.iter().map(|it| it.log.active());
         journal.begin_checkpoint(active).context("syncing segments")
     }
+}
 
-    /// Adds `first` and the batches after it to a response, up to `bytes_max` unless `first` alone is larger.
-    pub fn read(&mut self, first: FoundBatch, bytes_max: usize, out: &mut Responses) -> Result<()> {
+impl Storage for Cached {
+    fn append(&mut self, partition: i32, batch: &[u8], records: u32) -> Result<i64> {
+        let base_offset = self.end_offset(partition)?;
+        if self.head + batch.len() > self.memory.len() {
+            if batch.len() > self.memory.len() {
+                let said = format!("a batch of {} bytes exceeds the memory", batch.len());
+                return Err(BenchError::Unusable(said));
+            }
+            // The next lap would overwrite them.
+            self.write_all()?;
+            (self.head, self.lap) = (0, self.lap + 1);
+        } else if (self.head..self.head + batch.len()).contains(&(self.memory.len() / 2)) {
+            self.write_all()?;
+        }
+        let memory = self.head..self.head + batch.len();
+        let copy = &mut self.memory[memory.clone()];
+        copy.copy_from_slice(batch);
+        copy[BASE_OFFSET_AT..][..8].copy_from_slice(&base_offset.to_be_bytes());
+        let state = &mut self.partitions[partition as usize];
+        state.end_offset += i64::from(records);
+        state.batches.push_back(Batch {
+            base_offset,
+            position: state.log.end_position(),
+            lap: self.lap,
+            at: memory.start as u32,
+            bytes: batch.len() as u32,
+        });
+        self.head = memory.end;
+        self.batches_appended += 1;
+        self.unwritten.push(UnwrittenBatch {
+            partition: partition as usize,
+            memory,
+            position: state.log.reserve(batch.len()),
+        });
+        Ok(base_offset)
+    }
+
+    fn write_appended(&mut self) -> Result<()> {
+        if self.journal.is_some() {
+            return self.write_journal();
+        }
+        let writes = self.unwritten.iter().map(|batch| Write {
+            file: self.partitions[batch.partition].log.active(),
+            bytes: &self.memory[batch.memory.clone()],
+            position: batch.position,
+        });
+        if let Err(error) = self.ring.write_all(writes) {
+            return Err(error).context("writing batches");
+        }
+        for batch in self.unwritten.drain(..) {
+            let state = &mut self.partitions[batch.partition];
+            if state.log.is_full() {
+                state.roll()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn read(&mut self, first: FoundBatch, bytes_max: usize, out: &mut Responses) -> Result<()> {
         let start = &self.partitions[first.partition].batches[first.index];
         let is_in_memory =
             start.lap == self.lap || (start.lap + 1 == self.lap && start.at as usize >= self.head);
@@ -231,8 +224,7 @@ impl Storage {
         Ok(())
     }
 
-    /// The batch with an offset; `None` if the log does not have it.
-    pub fn find(&self, partition: i32, offset: i64) -> Option<FoundBatch> {
+    fn find(&self, partition: i32, offset: i64) -> Option<FoundBatch> {
         let partition = partition as usize;
         let state = self.partitions.get(partition)?;
         if offset >= state.end_offset {
@@ -246,23 +238,19 @@ impl Storage {
         Some(FoundBatch { partition, index })
     }
 
-    /// Fails if the partition does not exist.
-    pub fn end_offset(&self, partition: i32) -> Result<i64> {
-        let unknown = || BenchError::Unusable(format!("partition {partition} does not exist"));
+    fn end_offset(&self, partition: i32) -> Result<i64> {
         let state = self.partitions.get(partition as usize);
-        Ok(state.ok_or_else(unknown)?.end_offset)
+        Ok(state.ok_or_else(|| unknown(partition))?.end_offset)
     }
 
-    /// The offsets that each partition has.
-    pub fn offsets(&self) -> impl Iterator<Item = Range<i64>> {
-        self.partitions.iter().map(|it| {
+    fn offsets(&self) -> Vec<Range<i64>> {
+        Vec::from_iter(self.partitions.iter().map(|it| {
             let first = it.batches.front();
             first.map_or(it.end_offset, |first| first.base_offset)..it.end_offset
-        })
+        }))
     }
 
-    /// The number of batches since the start, in all partitions.
-    pub fn batches_appended(&self) -> u64 {
+    fn batches_appended(&self) -> u64 {
         self.batches_appended
     }
 }

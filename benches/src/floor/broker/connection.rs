@@ -63,7 +63,11 @@ impl Connection {
     }
 
     /// Handles the complete requests that were received.
-    pub fn handle_requests(&mut self, storage: &mut Storage, address: SocketAddr) -> Result<()> {
+    pub fn handle_requests(
+        &mut self,
+        storage: &mut dyn Storage,
+        address: SocketAddr,
+    ) -> Result<()> {
         let (responses, fetch) = (&mut self.responses, &mut self.fetch);
         let mut rest = &self.received[..self.received_bytes];
         while let Some((length, after_length)) = rest.split_first_chunk()
@@ -91,7 +95,7 @@ impl Connection {
     }
 
     /// Responds to the waiting fetch if it has records now, or if its deadline has passed.
-    pub fn complete_fetch_if_due(&mut self, storage: &mut Storage) -> Result<()> {
+    pub fn complete_fetch_if_due(&mut self, storage: &mut dyn Storage) -> Result<()> {
         let (responses, fetch) = (&mut self.responses, &mut self.fetch);
         let Some(deadline) = fetch.deadline else {
             return Ok(());
@@ -122,7 +126,12 @@ impl Connection {
 
 impl WaitingFetch {
     /// Responds to a new fetch, or keeps it if there are no records.
-    fn begin(&mut self, frame: &[u8], storage: &mut Storage, out: &mut Responses) -> Result<()> {
+    fn begin(
+        &mut self,
+        frame: &[u8],
+        storage: &mut dyn Storage,
+        out: &mut Responses,
+    ) -> Result<()> {
         if let Some(wait) = fetch::respond_or_wait(Reader::new(frame), storage, out)? {
             frame.clone_into(&mut self.frame);
             self.deadline = Some(Instant::now() + wait);
@@ -132,8 +141,12 @@ impl WaitingFetch {
     }
 }
 
-fn cluster(storage: &Storage, address: SocketAddr) -> Cluster {
-    let (start_offsets, records) = storage.offsets().map(|it| (it.start, it.end)).unzip();
+fn cluster(storage: &dyn Storage, address: SocketAddr) -> Cluster {
+    let (start_offsets, records) = storage
+        .offsets()
+        .into_iter()
+        .map(|it| (it.start, it.end))
+        .unzip();
     Cluster {
         address,
         records,

@@ -18,7 +18,7 @@ struct Outcome {
 }
 
 /// Responds, even without records.
-pub fn respond(request: Reader<'_>, storage: &mut Storage, out: &mut Responses) -> Result<()> {
+pub fn respond(request: Reader<'_>, storage: &mut dyn Storage, out: &mut Responses) -> Result<()> {
     let frame = out.placeholder();
     write_response(request, storage, out)?;
     out.set_length(frame);
@@ -28,7 +28,7 @@ pub fn respond(request: Reader<'_>, storage: &mut Storage, out: &mut Responses) 
 /// Responds if there are records. Otherwise returns how long the request may wait for them.
 pub fn respond_or_wait(
     request: Reader<'_>,
-    storage: &mut Storage,
+    storage: &mut dyn Storage,
     out: &mut Responses,
 ) -> Result<Option<Duration>> {
     let frame = out.placeholder();
@@ -43,7 +43,7 @@ pub fn respond_or_wait(
 
 fn write_response(
     mut request: Reader<'_>,
-    storage: &mut Storage,
+    storage: &mut dyn Storage,
     out: &mut Responses,
 ) -> Result<Outcome> {
     out.i32(request.header()?);
@@ -81,7 +81,7 @@ fn write_partition(
     index: i32,
     offset: i64,
     bytes_max: usize,
-    storage: &mut Storage,
+    storage: &mut dyn Storage,
     out: &mut Responses,
 ) -> Result<usize> {
     let (high_watermark, aborted_transactions) = (storage.end_offset(index)?, 0);

@@ -49,15 +49,21 @@ impl Journal {
     }
 
     pub fn write(&self, ring: &mut WriteRing, bytes: &[u8], position: u64) -> io::Result<()> {
+        self.write_all(ring, [(bytes, position)].into_iter())
+    }
+
+    /// Writes each of the `slices` at its position.
+    pub fn write_all<'a>(
+        &'a self,
+        ring: &mut WriteRing,
+        slices: impl Iterator<Item = (&'a [u8], u64)>,
+    ) -> io::Result<()> {
         let file = &self.file;
-        ring.write_all(
-            [Write {
-                file,
-                bytes,
-                position,
-            }]
-            .into_iter(),
-        )?;
+        ring.write_all(slices.map(|(bytes, position)| Write {
+            file,
+            bytes,
+            position,
+        }))?;
         match self.kind {
             JournalKind::Written => Ok(()),
             JournalKind::Synced => file.sync_data(),

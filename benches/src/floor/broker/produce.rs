@@ -13,7 +13,11 @@ pub const VERSION: i16 = 7;
 const COMPRESSION_MASK: u8 = 0b111;
 
 /// Appends the batches of a request. The response must not be sent before the storage has written them.
-pub fn respond(mut request: Reader<'_>, storage: &mut Storage, out: &mut Responses) -> Result<()> {
+pub fn respond(
+    mut request: Reader<'_>,
+    storage: &mut dyn Storage,
+    out: &mut Responses,
+) -> Result<()> {
     let frame = out.placeholder();
     out.i32(request.header()?);
     let _transactional_id = request.string()?;

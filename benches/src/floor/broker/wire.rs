@@ -1,8 +1,10 @@
 //! Reads requests and writes responses in the versions of Kafka's protocol that have no tagged fields.
 
+use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::net::TcpStream;
+use std::ops::Range;
 use std::rc::Rc;
 
 use generator::{BenchError, Result};
@@ -23,12 +25,20 @@ pub struct Reader<'a>(&'a [u8]);
 pub struct Responses {
     bytes: Vec<u8>,
     /// Each is sent before that index of `bytes`.
-    slices: Vec<(usize, FileSlice)>,
+    slices: Vec<(usize, Slice)>,
     /// The sum of the sizes of `slices`.
     slice_bytes: usize,
 }
 
-/// Whole batches in a file.
+/// Memory that responses and writes refer to.
+pub type Memory = Rc<RefCell<Vec<u8>>>;
+
+enum Slice {
+    File(FileSlice),
+    Memory(Memory, Range<usize>),
+}
+
+/// Batches in a file.
 pub struct FileSlice {
     pub file: Rc<File>,
     pub position: u64,
@@ -114,7 +124,14 @@ impl Responses {
 
     pub fn put_slice(&mut self, slice: FileSlice) {
         self.slice_bytes += slice.bytes;
-        self.slices.push((self.bytes.len(), slice));
+        self.slices.push((self.bytes.len(), Slice::File(slice)));
+    }
+
+    /// Like [`Responses::put`] without a copy. The bytes must not change until they are sent.
+    pub fn put_memory(&mut self, memory: Memory, bytes: Range<usize>) {
+        self.slice_bytes += bytes.len();
+        self.slices
+            .push((self.bytes.len(), Slice::Memory(memory, bytes)));
     }
 
     pub fn placeholder(&mut self) -> Placeholder {
@@ -142,13 +159,18 @@ impl Responses {
 
     /// Sends everything, and blocks meanwhile.
     pub fn send(&mut self, socket: &TcpStream) -> io::Result<()> {
-        if !self.slices.is_empty() {
+        if self.slices.iter().any(|it| matches!(it.1, Slice::File(_))) {
             set_socket_send_buffer_size(socket, SEND_BUFFER_BYTES)?;
         }
         let mut sent = 0;
         for (at, slice) in self.slices.drain(..) {
             send_all(socket, &self.bytes[sent..at], SendFlags::MORE)?;
-            slice.send(socket)?;
+            match slice {
+                Slice::File(slice) => slice.send(socket)?,
+                Slice::Memory(memory, at) => {
+                    send_all(socket, &memory.borrow()[at], SendFlags::empty())?
+                }
+            }
             sent = at;
         }
         send_all(socket, &self.bytes[sent..], SendFlags::empty())?;

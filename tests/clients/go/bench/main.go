@@ -33,8 +33,8 @@ type load struct {
 	RecordBytes int `json:"record_bytes"`
 	LingerMs    int `json:"linger_ms"`
 	Keyed       bool
-	Consumed    bool // A consumer reads at the tail.
-	EndsOnTime  bool `json:"ends_on_time"` // The load ends after Seconds even if records that were due are unsent.
+	Consumers   int64 // Each reads all records, at the tail.
+	EndsOnTime  bool  `json:"ends_on_time"` // The load ends after Seconds even if records that were due are unsent.
 }
 
 // A load that ends by time begins this much earlier, to connect and to get a producer id.
@@ -103,7 +103,7 @@ func main() {
 		fmt.Println("measuring")
 	}
 	var sent, consumed atomic.Int64
-	if l.Consumed {
+	for range l.Consumers {
 		go l.consume(&consumed)
 	}
 	var producers sync.WaitGroup
@@ -115,7 +115,7 @@ func main() {
 		sent.Store(l.Records)
 		measured.count, measured.buckets[0] = l.Records, l.Records
 	}
-	for l.Consumed && consumed.Load() < sent.Load() {
+	for consumed.Load() < l.Consumers*sent.Load() {
 		time.Sleep(time.Millisecond)
 	}
 	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
