@@ -15,7 +15,7 @@ use crate::options::Options;
 use crate::results::{Results, Spread, short};
 use crate::runner::{self, Comparison, IDLE_MIB, START_MS};
 use crate::scenario::Scenario::{
-    self, Bulk, ColdRead, FailOver, Keyed, Keyed1000, KeyedDurable, KeyedReplicated, KeyedTls,
+    self, Bulk, BulkDurable, SteadyConsumed, SteadyDurable, SteadyFanOut, SteadyFast, ColdRead, FailOver, Keyed, Keyed1000, KeyedDurable, KeyedReplicated, KeyedTls,
     OneInFlight, Startup, Steady, SteadyReplicated,
 };
 use crate::side::Side;
@@ -29,6 +29,7 @@ const PLOT_TITLE: &str = "The longest latency of each second, while retention de
 const RECORDS_PER_MB: u64 = 1000;
 
 const KEYED: &[&str] = &[CPU_PER_RECORD, P99];
+const LARGE: &[&str] = &[CPU_PER_GB, P99, P99_9];
 const STEADY: &[&str] = &[CPU_PER_GB, MB_PER_S, P99, P99_9, LONGEST, DELETED_GB];
 
 /// A generated part: its file, the name in its marker lines, and its text.
@@ -116,6 +117,11 @@ impl Sides {
             with(Bulk, &[]),
             with(ColdRead, &[]),
             with(Steady, &[]),
+            with(SteadyFast, &[]),
+            with(SteadyConsumed, &[]),
+            with(SteadyFanOut, &[]),
+            with(BulkDurable, &[]),
+            with(SteadyDurable, &[]),
             with(KeyedReplicated, &[&self.synced]),
             with(SteadyReplicated, &[]),
             with(FailOver, &[]),
@@ -170,6 +176,11 @@ impl Measured<'_> {
             (Bulk, &[CPU_PER_GB, MB_PER_S]),
             (ColdRead, &[CPU_PER_GB, MB_PER_S]),
             (Steady, STEADY),
+            (SteadyFast, LARGE),
+            (SteadyConsumed, LARGE),
+            (SteadyFanOut, LARGE),
+            (BulkDurable, &[CPU_PER_GB, MB_PER_S]),
+            (SteadyDurable, LARGE),
         ];
         let sides = [&self.sides.chiplog, &self.sides.kafka, &self.sides.floor];
         format!("{}\n![{PLOT_TITLE}]({PLOT})\n", self.table(&rows, &sides))
@@ -196,7 +207,7 @@ impl Measured<'_> {
             let [own, other] = [side, kafka].map(|it| self.median(scenario, metric, it));
             format!("{own} against {other}")
         };
-        let [own, other] = [synced, kafka].map(|it| self.spread(Keyed, CPU_PER_RECORD, it));
+        let [own, other] = [chiplog, kafka].map(|it| self.spread(SteadyDurable, CPU_PER_GB, it));
         let percent = 100.0 * own.median / other.median;
         let [own, other] = [chiplog, kafka].map(|it| self.spread(Steady, CPU_PER_GB, it));
         let equality = match own.min <= other.max && other.min <= own.max {
@@ -205,11 +216,12 @@ impl Measured<'_> {
         };
         let (kafka, rate) = (&kafka.label, self.options.steady_rate / RECORDS_PER_MB);
         let mut text = format!(
-            "**With every record synced to the disk, one node takes {percent:.0}% of the CPU time that {kafka} takes without any sync**: {} µs for a keyed record,\n\
-             with a p99 of {} ms. With three replicas and a quarter of the rate, the three nodes together take {} µs.\n\n\
+            "**With its defaults one node syncs every record, and takes {percent:.0}% of the CPU time that {kafka} takes without any sync**: {} s for a GB, at {rate} MB/s with a consumer.\n\
+             A small keyed record takes {} µs, with a p99 of {} ms. With three replicas and a quarter of the rate, the three nodes together take {} µs.\n\n\
              ![{PLOT_TITLE}](docs/{PLOT})\n\n\
              At {rate} MB/s without syncs, while retention deletes segments, **the p99.9 is {} ms**. The CPU time is {} s for a GB{equality}.\n\n\
              When one of three nodes [fails](docs/benchmarks.md#fail-over), a producer waits {} s after `kill -9`, and {} s after a freeze.\n",
+            against(SteadyDurable, CPU_PER_GB, chiplog),
             against(Keyed, CPU_PER_RECORD, synced),
             against(Keyed, P99, synced),
             against(KeyedReplicated, CPU_PER_RECORD, synced),

@@ -15,7 +15,7 @@ macro_rules! append_to {
         JournalWrites = counter("chiplog_journal_writes_total"), [directory],
             "Writes to those journals, each for any number of partitions and shards. In a synced journal each includes a sync.";
         JournalOverflows = counter("chiplog_journal_overflows_total"), [directory],
-            "Small writes that went to their segments because a journal or the memory for requests was full.";
+            "Writes that went to their segments because a journal or the memory for requests was full.";
     } };
 }
 pub(super) use append_to;
