@@ -372,7 +372,7 @@ pub(crate) fn set_length_async(
 
 /// Reserves blocks for a range beyond a file's end.
 #[track_caller]
-pub(crate) fn reserve(file: &ring::file::File, range: Range<u64>) -> io::Result<()> {
+pub(crate) fn reserve(file: &impl AsFd, range: Range<u64>) -> io::Result<()> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::of("reserve blocks for", file))?;
     let bytes = range.end - range.start;

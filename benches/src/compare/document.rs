@@ -15,8 +15,9 @@ use crate::options::Options;
 use crate::results::{Results, Spread, short};
 use crate::runner::{self, Comparison, IDLE_MIB, START_MS};
 use crate::scenario::Scenario::{
-    self, Bulk, BulkDurable, SteadyConsumed, SteadyDurable, SteadyFanOut, SteadyFast, ColdRead, FailOver, Keyed, Keyed1000, KeyedDurable, KeyedReplicated, KeyedTls,
-    OneInFlight, Startup, Steady, SteadyReplicated,
+    self, Bulk, BulkDurable, ColdRead, FailOver, Keyed, Keyed1000, KeyedDurable, KeyedReplicated,
+    KeyedTls, OneInFlight, Startup, Steady, SteadyConsumed, SteadyDurable, SteadyFanOut,
+    SteadyFast, SteadyReplicated,
 };
 use crate::side::Side;
 use crate::table::{self, NOT_WARM};

@@ -112,7 +112,7 @@ impl Writer {
     ) -> io::Result<Self> {
         let (own, id) = (&health.journals, JournalId(crate::random::u64()));
         own.require_free(2 * FREE_JOURNALS_MIN * limits.file_bytes())?;
-        let created = fill(&own.path(id), id, kind.durability(), limits).and_then(|(file, end)| {
+        let created = fill(&own.path(id), id, kind, limits).and_then(|(file, end)| {
             atomic_file::sync_directory(own.directory())?;
             own.place().marks.add(own.directory(), id)?;
             let journal = Journal::new((id, end), kind, limits, health.clone());
@@ -208,15 +208,16 @@ impl DirectoryJournals {
 fn fill(
     path: &Path,
     id: JournalId,
-    durability: Durability,
+    kind: Kind,
     limits: Limits,
 ) -> io::Result<(std::fs::File, u64)> {
-    let (file, bytes) = (disk::create(path)?, limits.file_bytes());
-    for at in (0..bytes).step_by(FILL_BYTES) {
-        disk::write_copy_at(&file, &ZEROES[..FILL_BYTES.min((bytes - at) as usize)], at)?;
-        if at % FILL_SYNC_BYTES == 0 {
-            disk::sync_data(&file)?;
-        }
+    let (file, bytes, durability) = (disk::create(path)?, limits.file_bytes(), kind.durability());
+    if kind == Kind::Large {
+        // Its disk is busy, and would take many seconds. Only writeback changes the metadata of reserved blocks.
+        disk::reserve(&file, 0..bytes)?;
+        disk::set_length(&file, bytes)?;
+    } else {
+        write_zeroes(&file, bytes)?;
     }
     let header = Header {
         durability,
@@ -231,6 +232,16 @@ fn fill(
         Durability::Synced => disk::open_for_synced_writes(path)?,
     };
     Ok((file, header.next(HEADER_BYTES)))
+}
+
+fn write_zeroes(file: &std::fs::File, bytes: u64) -> io::Result<()> {
+    for at in (0..bytes).step_by(FILL_BYTES) {
+        disk::write_copy_at(file, &ZEROES[..FILL_BYTES.min((bytes - at) as usize)], at)?;
+        if at % FILL_SYNC_BYTES == 0 {
+            disk::sync_data(file)?;
+        }
+    }
+    Ok(())
 }
 
 /// Notes at the end of a journal that the markers with these numbers may go, so that a replay reports only other missing

@@ -249,6 +249,7 @@ fn is_direct(log: &Log) -> bool {
 
 fn kind_of(log: &Log) -> Kind {
     match durability_of(log) {
+        Written if is_direct(log) => Kind::Large,
         Written => Kind::Small,
         Synced => Kind::Synced,
     }

@@ -1,6 +1,7 @@
 //! Shows: busy logs bypass the page cache unless a reader lags, lose nothing by that, and let no append wait for the device.
 
 use std::io;
+use std::os::unix::fs::MetadataExt;
 
 use chiplog_tests::journal_load::{LARGE, LARGEST};
 use chiplog_tests::raw::Connection;
@@ -23,34 +24,36 @@ fn a_busy_log_bypasses_the_cache_and_its_consumer_reads_no_disk() {
         // Each batch is read before the next is sent, since a busy machine would let a consumer lag.
         Load::start_with(shape, &node, &disk.log_directory()).stop();
         let (mut consumer, mut producer) = (Consumer::at_end(&node), node.connect());
-        let (records, before) = (batch(&[&vec![1; shape.value_bytes]]), read_by(&node));
+        let (records, before) = (batch(&[&vec![1; shape.value_bytes]]), read_from(&disk));
         let start = segment_bytes(&disk);
         for _ in 0..SHOWN_BYTES / shape.value_bytes {
             let request = chiplog_tests::raw::produce(TOPIC, shape.acks, &records);
             producer.ask(chiplog_tests::raw::PRODUCE, 3, &request);
             consumer.catch_up();
         }
-        assert!(read_by(&node) - before < 2 << 20, "{shape:?}");
+        assert!(read_from(&disk) - before < 2 << 20, "{shape:?}");
         let uncached = uncached_bytes(&disk, start);
         assert!(uncached > SHOWN_BYTES as u64 / 4, "{shape:?}: {uncached}");
     }
 }
 
+/// How long the cache then keeps the records is up to the kernel.
 #[test]
-fn a_consumer_that_has_stopped_catches_up_from_the_cache() {
+fn a_log_returns_to_the_cache_when_one_of_its_consumers_stops() {
     let Some(disk) = LoopDisk::mount_of("ext4", DISK_BYTES) else {
         return;
     };
     let node = start(with_defaults_on(&disk), &[]);
     let load = Load::start_with(LARGE_ACKS_1, &node, &disk.log_directory());
-    let mut consumer = Consumer::at_end(&node);
-    load.wait_for_requests(SHOWN_BYTES / LARGE.value_bytes);
-    load.stop();
-    let before = read_by(&node);
-    consumer.catch_up();
-    // Its lag is noticed within 16 MiB.
-    let from_disk = read_by(&node) - before;
-    assert!(from_disk < 20 << 20, "{from_disk}");
+    let [mut stopped, mut reading] = [(); 2].map(|()| Consumer::at_end(&node));
+    let markers = |it| journal_files(&disk.log_directory().join(format!("{TOPIC}-{it}"))).len();
+    reach("only the other partition to use the journal", SOON, || {
+        reading.catch_up();
+        ([0, 1].map(markers) == [0, 1]).then_some(())
+    });
+    let acknowledged = load.stop();
+    stopped.catch_up();
+    assert_eq!(acknowledged.count_lost(&node), 0);
 }
 
 #[test]
@@ -209,22 +212,20 @@ fn segment_bytes(disk: &LoopDisk) -> u64 {
 
 /// What a read of the first partition takes from the device, without its first `skipped` bytes.
 fn uncached_bytes(disk: &LoopDisk, mut skipped: u64) -> u64 {
-    let before = read_in("/proc/thread-self/io");
+    let before = read_from(disk);
     for mut file in segments(disk) {
         let start = skipped.min(file.metadata().unwrap().len());
         skipped -= io::Seek::seek(&mut file, io::SeekFrom::Start(start)).unwrap();
         io::copy(&mut file, &mut io::sink()).unwrap();
     }
-    read_in("/proc/thread-self/io") - before
+    read_from(disk) - before
 }
 
-/// The bytes that the node has read from devices.
-fn read_by(node: &Node) -> u64 {
-    read_in(&format!("/proc/{}/io", node.process_id()))
-}
-
-fn read_in(file: &str) -> u64 {
-    let text = fs::read_to_string(file).unwrap();
-    let bytes = text.lines().find_map(|it| it.strip_prefix("read_bytes: "));
-    bytes.unwrap().parse().unwrap()
+/// The bytes that were read from its device.
+fn read_from(disk: &LoopDisk) -> u64 {
+    let device = fs::metadata(disk.log_directory()).unwrap().dev();
+    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+    let counts = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat")).unwrap();
+    let sectors = counts.split_whitespace().nth(2).unwrap();
+    512 * sectors.parse::<u64>().unwrap()
 }
