@@ -13,7 +13,7 @@ use chiplog_tests::fetched::{Isolation, fetch_partition};
 use chiplog_tests::journal_load::{Load, PARTITIONS, SMALL, Shape, TOPIC, journal_files};
 use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::{KafkaRelease, Node, Setup, Target};
-use chiplog_tests::raw::{batch, produce_to, try_end_offset};
+use chiplog_tests::raw::{PRODUCE, batch, produce, produce_to, try_end_offset};
 use chiplog_tests::state::{SOON, reach};
 use test_rng::Rng;
 
@@ -116,6 +116,33 @@ fn a_synced_write_that_waits_for_the_device_delays_no_other_topic() {
     for acknowledged in [waiting, running].map(Load::stop) {
         assert_eq!(acknowledged.count_lost(&node), 0);
     }
+}
+
+#[test]
+fn acks_1_waits_for_no_sync_on_a_partition_that_has_had_acks_all() {
+    const SYNCED_BEFORE: &str = "synced-before";
+    let Some(mut device) = LoopDisk::mount_of("ext4", 2 * DISK_BYTES) else {
+        return;
+    };
+    let disk = device.mount_inner("ext2", DISK_BYTES).unwrap();
+    let node = start(with_defaults_on(&disk), &[]);
+    node.create_topic(SYNCED_BEFORE, PARTITIONS);
+    // The partition can change to the journal of this load.
+    Load::start_with(Shape { acks: 1, ..SMALL }, &node, &disk.log_directory()).stop();
+    Load::start_on(SYNCED_BEFORE, &node, &disk.log_directory()).stop();
+    let (mut client, _stalled) = (node.connect(), device.freeze());
+    let before = try_end_offset(&mut client, SYNCED_BEFORE, 0).unwrap();
+    for _ in 0..3 {
+        client.ask(
+            PRODUCE,
+            3,
+            &produce(SYNCED_BEFORE, 1, &batch(&[b"unsynced"])),
+        );
+    }
+    assert_eq!(
+        try_end_offset(&mut client, SYNCED_BEFORE, 0),
+        Ok(before + 3)
+    );
 }
 
 #[test]

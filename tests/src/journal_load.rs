@@ -94,9 +94,9 @@ impl Load {
         let (requests, (running, stop)) = (Arc::new(AtomicUsize::new(0)), mpsc::channel());
         let (mut client, process) = (node.connect(), node.process_id());
         let request_bytes = shape.partitions as usize * shape.value_bytes;
-        let interval = match shape {
-            SMALL => Duration::ZERO,
-            _ => Duration::from_secs_f64(request_bytes as f64 / BYTES_PER_S_MAX),
+        let interval = match shape.value_bytes == SMALL.value_bytes {
+            true => Duration::ZERO,
+            false => Duration::from_secs_f64(request_bytes as f64 / BYTES_PER_S_MAX),
         };
         let mut all = Acknowledged {
             topic,

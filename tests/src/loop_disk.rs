@@ -15,7 +15,7 @@ use crate::state::{SOON, reach};
 const SCRIPT: &str = r#"
 trap '' INT TERM HUP PIPE
 PATH=$PATH:/usr/sbin:/sbin
-cd "$1" && truncate -s "$3" image && "mkfs.$2" -q image > /dev/null && mkdir disk || exit
+cd "$1" && truncate -s "$3" image && mkfs.$2 -q image > /dev/null && mkdir disk || exit
 echo done
 mount -o loop image disk || exit
 echo done
@@ -41,7 +41,7 @@ impl LoopDisk {
         LoopDisk::mount_of("ext4", 256 << 20)
     }
 
-    /// The same with a type and a size. The image takes only the space that is written.
+    /// The same with a size and a type, which options of `mkfs` may follow. The image takes only the space that is written.
     pub fn mount_of(file_system: &str, bytes: u64) -> Option<LoopDisk> {
         LoopDisk::mount_in(&std::env::temp_dir(), file_system, bytes)
     }

@@ -3,6 +3,7 @@
 use std::io;
 use std::os::unix::fs::MetadataExt;
 
+use chiplog_tests::batch::FetchedBatch;
 use chiplog_tests::journal_load::{LARGE, LARGEST};
 use chiplog_tests::raw::Connection;
 
@@ -27,8 +28,8 @@ fn a_busy_log_bypasses_the_cache_and_its_consumer_reads_no_disk() {
         let (records, before) = (batch(&[&vec![1; shape.value_bytes]]), read_from(&disk));
         let start = segment_bytes(&disk);
         for _ in 0..SHOWN_BYTES / shape.value_bytes {
-            let request = chiplog_tests::raw::produce(TOPIC, shape.acks, &records);
-            producer.ask(chiplog_tests::raw::PRODUCE, 3, &request);
+            let request = produce(TOPIC, shape.acks, &records);
+            producer.ask(PRODUCE, 3, &request);
             consumer.catch_up();
         }
         assert!(read_from(&disk) - before < 2 << 20, "{shape:?}");
@@ -62,7 +63,9 @@ fn an_append_without_a_sync_waits_for_no_direct_write() {
         return;
     };
     // The journal of ext4 would make all writes wait sooner or later.
-    let disk = device.mount_inner("ext2", DISK_BYTES).unwrap();
+    let disk = device
+        .mount_inner("ext4 -O ^has_journal", DISK_BYTES)
+        .unwrap();
     let node = start(with_defaults_on(&disk), &[]);
     let load = Load::start_with(LARGE_ACKS_1, &node, &disk.log_directory());
     let stalled = device.freeze();
@@ -186,7 +189,7 @@ impl Consumer {
             let (isolation, connection) = (Isolation::ReadUncommitted, &mut self.connection);
             let read = fetch_partition(connection, (TOPIC, 0), self.offset, isolation, 1 << 20);
             assert_eq!(read.error, 0);
-            let batches = chiplog_tests::batch::FetchedBatch::all(&read.records);
+            let batches = FetchedBatch::all(&read.records);
             self.offset += batches.count() as i64;
             if self.offset >= read.high_watermark {
                 return;
