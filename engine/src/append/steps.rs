@@ -194,10 +194,12 @@ impl Caller {
                 let write = move || write_blocking(&file, &pieces, position);
                 self.call(DiskCallKind::Write, write).await
             }
-            Self::Shard(_) if write.is_direct => {
+            Self::Shard(_) if let Some(health) = write.direct.take() => {
                 let (file, position) = (write.file.clone(), write.position);
-                let write =
-                    move || direct::write::write(&file, pieces.iter().map(|it| &it[..]), position);
+                let write = move || {
+                    let pieces = pieces.iter().map(|it| &it[..]);
+                    direct::write::write(&file, pieces, position, &health.direct_bytes)
+                };
                 self.call(DiskCallKind::Sync, write).await
             }
             Self::Shard(_) => disk::write_in_ring(write.file.clone(), pieces, write.position).await,

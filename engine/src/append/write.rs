@@ -120,7 +120,7 @@ impl PlannedLogWrite {
         };
         let write = log.begin_file_write(in_flight);
         let has_steps = entries.is_some() || journal.is_some() || write.space.is_some();
-        if only_adds && !has_steps && !write.is_direct {
+        if only_adds && !has_steps && write.direct.is_none() {
             return Self(Planned::Plain(write));
         }
         let search = in_flight.outcomes.is_empty().then(|| log.plan_search());
@@ -263,7 +263,7 @@ impl Log {
             None => file.begin_write(pieces, end_max.into(), may_roll_early),
         };
         FileWrite {
-            is_direct: in_flight.bypass == Bypass::Now,
+            direct: (in_flight.bypass == Bypass::Now).then(|| self.health.clone()),
             ..write
         }
     }

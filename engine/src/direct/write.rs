@@ -9,18 +9,23 @@ use crate::disk;
 use ring::file::{DIRECT_BLOCK_BYTES, File};
 use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Writes all `pieces` consecutively from `position`, up to which the file must be complete. After an error, an unknown
-/// part of them was written. Without a free descriptor or buffer, the page cache gets them.
+/// part of them was written. Without a free descriptor or buffer, the page cache gets them. Otherwise they are added to `total`.
 pub(crate) fn write<'a>(
     file: &File,
     pieces: impl Iterator<Item = &'a [u8]> + Clone,
     position: u64,
+    total: &AtomicU64,
 ) -> io::Result<()> {
     let written = disk::open_direct(file).ok().and_then(|direct| {
         with_buffer(|buffer| write_with(file, direct.as_fd(), buffer, pieces.clone(), position))
     });
-    written.unwrap_or_else(|| write_cached(file, pieces, position))
+    match written {
+        Some(written) => written.map(|end| _ = total.fetch_add(end - position, Relaxed)),
+        None => write_cached(file, pieces, position),
+    }
 }
 
 /// The same through the page cache.
@@ -33,13 +38,14 @@ pub(crate) fn write_cached<'a>(
     disk::write_vectored_at(file, &mut slices, position)
 }
 
+/// Returns the position after the pieces.
 fn write_with<'a>(
     file: &File,
     direct: BorrowedFd<'_>,
     buffer: &mut [u8],
     pieces: impl Iterator<Item = &'a [u8]>,
     position: u64,
-) -> io::Result<()> {
+) -> io::Result<u64> {
     let write = |to, bytes: &[u8], at| disk::write_vectored_at(to, &mut [IoSlice::new(bytes)], at);
     let mut filled = position as usize % DIRECT_BLOCK_BYTES;
     let mut at = position - filled as u64;
@@ -55,7 +61,8 @@ fn write_with<'a>(
     }
     let (whole, rest) = buffer[..filled].split_at(filled - filled % DIRECT_BLOCK_BYTES);
     write(direct, whole, at)?;
-    write(file.as_fd(), rest, at + whole.len() as u64)
+    write(file.as_fd(), rest, at + whole.len() as u64)?;
+    Ok(at + filled as u64)
 }
 
 #[cfg(test)]
@@ -72,7 +79,7 @@ mod tests {
         let (all, mut end) = (pattern.repeat(3000), 0);
         for bytes in [100, 3996, 4096, 1, 70_000, 17 << 20, 5, 8 << 20] {
             let pieces = all[end..end + bytes].chunks(rng.below(bytes) + 1);
-            write(&file, pieces, end as u64).unwrap();
+            write(&file, pieces, end as u64, &AtomicU64::default()).unwrap();
             end += bytes;
             assert!(std::fs::read(&path).unwrap() == all[..end], "{bytes} bytes");
         }

@@ -18,6 +18,8 @@ pub struct LogDirectoryHealth {
     pub set_aside: Inventory,
     /// The bytes of closed segments that were read to check them.
     pub verified_bytes: AtomicU64,
+    /// The bytes that its segments have got without the page cache.
+    pub direct_bytes: AtomicU64,
     /// The segments in which that has found damage. They do not make the directory fail.
     pub damaged_segments: AtomicU64,
 }

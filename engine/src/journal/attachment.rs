@@ -214,7 +214,9 @@ impl Attachment {
                 list[0].position.0.into(),
             );
             let written = match is_direct(&list) {
-                true => direct::write::write(&self.file, pieces, position),
+                true => {
+                    direct::write::write(&self.file, pieces, position, &self.health.direct_bytes)
+                }
                 false => direct::write::write_cached(&self.file, pieces, position),
             };
             match written {

@@ -9,6 +9,7 @@ use crate::append::reservation::Reservation;
 use crate::append::write_back::{self, WriteBack};
 use crate::append::write_buffers::Pieces;
 use crate::append::zeroes::ZeroesAhead;
+use crate::directory::health::LogDirectoryHealth;
 use bytes::Bytes;
 use protocol::ids::Position;
 use ring::file::File;
@@ -42,8 +43,8 @@ pub(crate) struct FileWrite {
     pub(crate) file: File,
     pub(crate) position: u64,
     pub(crate) pieces: Pieces,
-    /// Whether they bypass the page cache.
-    pub(crate) is_direct: bool,
+    /// If they bypass the page cache, the directory that counts them.
+    pub(crate) direct: Option<Arc<LogDirectoryHealth>>,
     pub(crate) write_back: Option<write_back::Step>,
     pub(crate) space: Option<SpaceChange>,
 }
@@ -223,7 +224,7 @@ impl FileWrite {
             file,
             position: position.0.into(),
             pieces,
-            is_direct: false,
+            direct: None,
             write_back: None,
             space: None,
         }

@@ -47,6 +47,7 @@ impl DiskSpaceByLogDir {
             for (series, value) in [
                 (MetricSeries::VerifiedBytes, &health.verified_bytes),
                 (MetricSeries::DamagedSegments, &health.damaged_segments),
+                (MetricSeries::DirectWrittenBytes, &health.direct_bytes),
                 (MetricSeries::JournalEntries, &journals.entries),
                 (MetricSeries::JournalWrites, &journals.writes),
                 (MetricSeries::JournalOverflows, &journals.overflows),

@@ -16,6 +16,8 @@ macro_rules! append_to {
             "Writes to those journals, each for any number of partitions and shards. In a synced journal each includes a sync.";
         JournalOverflows = counter("chiplog_journal_overflows_total"), [directory],
             "Writes that went to their segments because a journal or the memory for requests was full.";
+        DirectWrittenBytes = counter("chiplog_direct_written_bytes_total"), [directory],
+            "Bytes that segments have got without the page cache.";
     } };
 }
 pub(super) use append_to;
