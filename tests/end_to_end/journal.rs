@@ -37,8 +37,7 @@ fn a_power_loss_costs_only_records_without_a_flush() {
 
 #[test]
 fn kafka_starts_only_after_the_replay() {
-    let node = start(setup().for_kafka_3(), WRITTEN);
-    assert_refused_until_replay(node, SMALL, Target::Kafka);
+    assert_refused_until_replay(setup().for_kafka_3(), Target::Kafka);
 }
 
 #[test]
@@ -331,8 +330,7 @@ mod long {
         let setup = crate::segments::kafka_4()
             .of(Target::Chiplog)
             .more_properties("num.shards=2\n");
-        let kafka = Target::KafkaController(KafkaRelease::V4_4);
-        assert_refused_until_replay(start(setup, WRITTEN), SMALL, kafka);
+        assert_refused_until_replay(setup, Target::KafkaController(KafkaRelease::V4_4));
     }
 }
 
@@ -392,8 +390,9 @@ fn power_losses(file_system: &str, syncs: Syncs, rounds: u64) -> Option<usize> {
     Some(lost)
 }
 
-fn assert_refused_until_replay(mut node: Node, shape: Shape, kafka: Target) {
-    let load = Load::start_with(shape, &node, &node.log_directory());
+fn assert_refused_until_replay(setup: Setup, kafka: Target) {
+    let mut node = start(setup, WRITTEN);
+    let load = Load::start(&node, &node.log_directory());
     node.kill();
     let acknowledged = load.stop();
     let logs = |node: &Node| {

@@ -45,6 +45,8 @@ fn assert_no_space_is_lost(file_system: &str, reserves: Reserves) {
         .of(Target::Chiplog)
         // Only a fast log reserves blocks.
         .set("chiplog.durable.acks", "false")
+        // A journal would take space too.
+        .set("chiplog.journal", "off")
         .set("log.dirs", &directory);
     let mut node = Node::start_with(setup);
     wait_for_reserve(0);

@@ -217,7 +217,7 @@ impl Measured<'_> {
         };
         let (kafka, rate) = (&kafka.label, self.options.steady_rate / RECORDS_PER_MB);
         let mut text = format!(
-            "**With its defaults one node syncs every record, and takes {percent:.0}% of the CPU time that {kafka} takes without any sync**: {} s for a GB, at {rate} MB/s with a consumer.\n\
+            "**With its defaults one node syncs every record with `acks=all`, and takes {percent:.0}% of the CPU time that {kafka} takes without any sync**: {} s for a GB, at {rate} MB/s with a consumer.\n\
              A small keyed record takes {} µs, with a p99 of {} ms. With three replicas and a quarter of the rate, the three nodes together take {} µs.\n\n\
              ![{PLOT_TITLE}](docs/{PLOT})\n\n\
              At {rate} MB/s without syncs, while retention deletes segments, **the p99.9 is {} ms**. The CPU time is {} s for a GB{equality}.\n\n\

@@ -138,6 +138,10 @@ impl PlannedFutureLogSwap {
     /// Renames both directories.
     pub fn run_blocking(self) -> Result<CompletedFutureLogSwap, FutureLogSwapError> {
         (self.set_aside.run_blocking()).map_err(FutureLogSwapError::Undone)?;
+        // Its journal would otherwise miss the marker while the directory has another name, which may be undone.
+        if let Some(closed) = self.attachment.as_ref().filter(|it| it.is_closed()) {
+            closed.detach().map_err(FutureLogSwapError::Undone)?;
+        }
         self.sealed
             .iter()
             .for_each(|s| s.begin_directory_rename(&self.deleted));

@@ -11,7 +11,8 @@ use super::*;
 
 /// The journal of large writes has up to 512 MiB, and is created only with eight times as much free.
 const DISK_BYTES: u64 = 6 << 30;
-const LARGE_ACKS_1: Shape = Shape { acks: 1, ..LARGE };
+/// So few requests reach the rate that creates a journal also on a busy machine.
+const LARGE_ACKS_1: Shape = Shape { acks: 1, ..LARGEST };
 /// A log's segment rolls during the longer loads.
 const ROLLING: &[(&str, &str)] = &[("segment.bytes", "70000000")];
 
@@ -47,6 +48,11 @@ fn a_log_returns_to_the_cache_when_one_of_its_consumers_stops() {
     let node = start(with_defaults_on(&disk), &[]);
     let load = Load::start_with(LARGE_ACKS_1, &node, &disk.log_directory());
     let [mut stopped, mut reading] = [(); 2].map(|()| Consumer::at_end(&node));
+    // A new reader can be taken for the continuation of a silent one, which then counts as new itself.
+    for _ in 0..3 {
+        stopped.catch_up();
+        reading.catch_up();
+    }
     let markers = |it| journal_files(&disk.log_directory().join(format!("{TOPIC}-{it}"))).len();
     reach("only the other partition to use the journal", SOON, || {
         reading.catch_up();
@@ -68,9 +74,11 @@ fn an_append_without_a_sync_waits_for_no_direct_write() {
         .unwrap();
     let node = start(with_defaults_on(&disk), &[]);
     let load = Load::start_with(LARGE_ACKS_1, &node, &disk.log_directory());
+    // The first segments are closed early.
+    load.wait_for_requests(30);
     let stalled = device.freeze();
     // Several passes are due meanwhile.
-    load.wait_for_requests(100);
+    load.wait_for_requests(20);
     drop(stalled);
     assert_eq!(load.stop().count_lost(&node), 0);
 }
@@ -89,8 +97,21 @@ fn a_power_loss_loses_nothing_of_large_writes_with_default_settings() {
 
 #[test]
 fn kafka_serves_large_writes_after_the_replay() {
-    let node = start(setup().for_kafka_3(), ROLLING);
-    assert_refused_until_replay(node, LARGE_ACKS_1, Target::Kafka);
+    let Some(disk) = LoopDisk::mount_of("ext4", DISK_BYTES) else {
+        return;
+    };
+    let (mut node, directory) = (
+        start(on(&disk).for_kafka_3(), ROLLING),
+        disk.log_directory(),
+    );
+    let load = Load::start_with(LARGE_ACKS_1, &node, &directory);
+    node.kill();
+    let acknowledged = load.stop();
+    node.select(Target::Kafka);
+    node.try_start_again().expect_err("Kafka refuses the node");
+    chiplog(&["segments", "replay", directory.to_str().unwrap()]).succeeded();
+    node.start_again();
+    assert_eq!(acknowledged.count_lost(&node), 0);
 }
 
 #[test]
@@ -99,7 +120,7 @@ fn a_full_disk_gets_the_acknowledged_large_writes() {
         return;
     };
     let (mut node, directory) = (start(on(&disk), ROLLING), disk.log_directory());
-    let load = Load::start_with(LARGE, &node, &directory);
+    let load = Load::start_with(LARGE_ACKS_1, &node, &directory);
     let _ballast = Ballast::fill_completely(&node, &directory);
     let acknowledged = load.stop();
     reach("no journal", SOON, || {

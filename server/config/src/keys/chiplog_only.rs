@@ -20,7 +20,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("chiplog.segment.writes", Text, Some("async"), OneOf(&["async", "inline"]), READ_ONLY,
         "`inline` writes to ext4 and XFS on the shard's thread. That takes less CPU time, but a disk that stalls then stalls the node."),
     row("chiplog.journal", Text, Some("auto"), OneOf(&["auto", "on", "off"]), READ_ONLY,
-        "Whether small batches of many partitions share one write and one sync: with `auto` not in a log directory that Kafka or an earlier release has used first."),
+        "Whether small batches of many partitions share one write and one sync, and busy logs bypass the page cache: with `auto` not in a log directory that Kafka or an earlier release has used first."),
     row("chiplog.durable.acks", Boolean, Some("true"), Any, READ_ONLY,
         "Whether a leader that is the only in-sync replica syncs its log before it acknowledges `acks=all`. Set to false, it acknowledges from the page cache, as Kafka does."),
     row("chiplog.fast.failover", Boolean, Some("true"), Any, READ_ONLY,
