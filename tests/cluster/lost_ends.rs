@@ -99,8 +99,8 @@ fn lose_ends(metadata: MetadataService, follower: BrokerKind) {
     reach("the replica has fetched its records again", SOON, || {
         (stored_batches(&shared).len() == RECORDS).then_some(())
     });
-    let leader = cluster.leader_in_sync("shared");
-    assert_eq!(count_missing(&cluster[leader], "shared", RECORDS), 0);
+    cluster.wait_until_settled();
+    assert_eq!(count_missing(&cluster[1], "shared", RECORDS), 0);
 }
 
 /// Returns the offset of a new record, once broker 1 leads.

@@ -104,6 +104,9 @@ fn kafka_serves_large_writes_after_the_replay() {
         start(on(&disk).for_kafka_3(), ROLLING),
         disk.log_directory(),
     );
+    // The start of Kafka formats its directories unless the usual one has a `meta.properties`.
+    fs::remove_dir(node.log_directory()).unwrap();
+    std::os::unix::fs::symlink(&directory, node.log_directory()).unwrap();
     let load = Load::start_with(LARGE_ACKS_1, &node, &directory);
     node.kill();
     let acknowledged = load.stop();
