@@ -136,6 +136,12 @@ impl Direct {
             }
         }
         if lags {
+            if write.bypass != Bypass::Off {
+                // Without the partition's name, the node suppresses the repeated lines.
+                tracing::info!(
+                    "a reader of a busy log lags, so that log is written through the page cache again"
+                );
+            }
             tail.clear();
             self.pause(write.now, PAUSE_MS);
         }

@@ -156,7 +156,7 @@ impl Log {
         write: &mut InFlightWrite,
     ) -> EntryWrite {
         let (active, batches) = (&mut self.segments.active, write.new_batches(&self.queue));
-        // Copies that many logs share would be kept by the one that is written last.
+        // A copy that logs share stays in memory until the last of them is written.
         let is_large = batches.bytes > BATCHES_BYTES_MAX || write.bypass != Bypass::Off;
         let copy = (write.copy.clone()).or_else(|| is_large.then(|| batches.copy()));
         let entry = NewEntry {

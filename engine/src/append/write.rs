@@ -137,7 +137,7 @@ impl PlannedLogWrite {
         Self(Planned::Steps(write, Box::new(steps)))
     }
 
-    /// Due index `entries` are written beside the journal. So often the writeback of the segment is begun too.
+    /// Due index `entries` are written beside the journal. Such a write also starts the segment's writeback.
     fn of_entry(log: &mut Log, entry: EntryWrite, entries: Option<Box<IndexWrites>>) -> Self {
         if entries.is_none() {
             return Self(Planned::Entry(entry));

@@ -12,7 +12,7 @@ const STEP_BYTES: usize = 8 << 20;
 const FORGOTTEN_AFTER_MS: i64 = 300_000;
 /// A reader that has read within this time is not replaced by a new one.
 const SILENT_MS_MIN: i64 = 100;
-/// Further readers count as one that lags. For so many, a copy from memory is no cheaper than the page cache.
+/// Each read searches the list. Further readers count as one that lags.
 const READERS_MAX: usize = 32;
 
 /// Distinguishes the readers of a log from each other, and stays the same from one read to the next.

@@ -6,6 +6,7 @@
 
 use super::buffers::with_buffer;
 use crate::disk;
+use crate::disk::error::errno;
 use ring::file::{DIRECT_BLOCK_BYTES, File};
 use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd};
@@ -19,9 +20,12 @@ pub(crate) fn write<'a>(
     position: u64,
     total: &AtomicU64,
 ) -> io::Result<()> {
-    let written = disk::open_direct(file).ok().and_then(|direct| {
-        with_buffer(|buffer| write_with(file, direct.as_fd(), buffer, pieces.clone(), position))
-    });
+    let written = disk::open_direct(file)
+        .inspect_err(warn_cached)
+        .ok()
+        .and_then(|direct| {
+            with_buffer(|buffer| write_with(file, direct.as_fd(), buffer, pieces.clone(), position))
+        });
     match written {
         Some(written) => written.map(|end| _ = total.fetch_add(end - position, Relaxed)),
         None => write_cached(file, pieces, position),
@@ -36,6 +40,12 @@ pub(crate) fn write_cached<'a>(
 ) -> io::Result<()> {
     let mut slices = Vec::from_iter(pieces.map(IoSlice::new));
     disk::write_vectored_at(file, &mut slices, position)
+}
+
+/// Leaves the path out, so that the lines of all logs are identical and the node suppresses the repeated ones.
+fn warn_cached(error: &io::Error) {
+    let cause = errno(error).map_or_else(|| error.to_string(), |it| it.to_string());
+    tracing::warn!(%cause, "cannot open a segment for direct writes, so it is written through the page cache");
 }
 
 /// Returns the position after the pieces.
