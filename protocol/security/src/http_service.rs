@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::oauth::endpoint::HttpUrl;
+use crate::oauth::endpoint::{DOCUMENT_BYTES_MAX, HttpUrl};
 use crate::oauth::http::{HttpClient, HttpTimeouts, TOO_LARGE};
 use crate::secret::Secret;
 use crate::tls::{TlsClientContext, TlsSettings};
@@ -24,13 +24,15 @@ pub struct HttpService {
     authorization: Secret,
     /// The index of the URL that has responded last.
     preferred: AtomicUsize,
+    body_bytes_max: usize,
+    timeouts: HttpTimeouts,
 }
 
 /// Why a request has no result.
 pub enum HttpServiceError {
     /// The last address, and its failure.
     Unreachable(String),
-    /// The body has more than 1 MiB.
+    /// The body is above the limit.
     TooLarge,
 }
 
@@ -66,7 +68,21 @@ impl HttpService {
                 .map_err(|error| format!("{prefix}ssl.*: {error}"))?,
             authorization: Secret(authorization.map_err(|cause| format!("{prefix}{cause}"))?),
             preferred: AtomicUsize::new(0),
+            body_bytes_max: DOCUMENT_BYTES_MAX,
+            timeouts: TIMEOUTS,
         }))
+    }
+
+    /// Replaces the limits of 1 MiB and 10 s for a response.
+    pub fn with_limits(self, body_bytes_max: usize, response: Duration) -> HttpService {
+        HttpService {
+            body_bytes_max,
+            timeouts: HttpTimeouts {
+                response,
+                ..self.timeouts
+            },
+            ..self
+        }
     }
 
     /// Reads the key store and the trust store, if an address needs them. Blocks.
@@ -75,7 +91,7 @@ impl HttpService {
         tls.transpose().map_err(|error| error.to_string())
     }
 
-    /// The status and the body, of up to 1 MiB, for an encoded path. After a failure or a status from 500 on,
+    /// The status and the body for an encoded path. After a failure or a status from 500 on,
     /// the next address is tried. Blocks.
     pub fn get(
         &self,
@@ -92,9 +108,13 @@ impl HttpService {
             let tls = base
                 .is_https
                 .then(|| tls.expect("the stores are loaded").clone());
-            result = match HttpClient::new(url, tls, TIMEOUTS).send_with_credentials("GET", &rest) {
+            let client = HttpClient::new(url, tls, self.timeouts);
+            let client = client.with_body_bytes_max(self.body_bytes_max);
+            result = match client.send_with_credentials("GET", &rest) {
                 Ok(response) => Ok((response.status, response.body)),
-                Err(error) if error.reason == TOO_LARGE => return Err(HttpServiceError::TooLarge),
+                Err(error) if error.reason.starts_with(TOO_LARGE) => {
+                    return Err(HttpServiceError::TooLarge);
+                }
                 Err(error) => Err(HttpServiceError::Unreachable(format!(
                     "{base}: {}",
                     error.reason

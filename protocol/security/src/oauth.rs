@@ -42,7 +42,7 @@ pub(crate) fn first_message_with(token: &str) -> Option<Vec<u8>> {
 /// Passes bytes to each parser of what identity providers send, which needs no connection. For fuzzing.
 #[doc(hidden)]
 pub fn parse_provider_input(bytes: &[u8]) {
-    if let Ok(response) = http::read_response(&mut &*bytes) {
+    if let Ok(response) = http::read_response(&mut &*bytes, endpoint::DOCUMENT_BYTES_MAX) {
         assert!(response.body.len() <= bytes.len());
         let _ = login::access_token(&response);
     }

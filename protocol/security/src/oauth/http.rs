@@ -11,7 +11,8 @@ use crate::tls::{self, TlsClientContext, TlsPeerRole, TlsSettings};
 
 /// The size of a response besides its body: status, headers and the sizes of chunks.
 const FRAMING_BYTES_MAX: usize = 256 * 1024;
-pub const TOO_LARGE: &str = "its response is larger than 1 MiB";
+/// The start of the error for a body above the limit.
+pub const TOO_LARGE: &str = "its response is larger than";
 const REDIRECTIONS_MAX: usize = 20;
 /// The time for a connection, and for a response, unless a setting has another one.
 pub const TIMEOUT_MS: u64 = 20_000;
@@ -28,6 +29,7 @@ pub struct HttpClient {
     url: HttpUrl,
     tls: Option<TlsClientContext>,
     timeouts: HttpTimeouts,
+    body_bytes_max: usize,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -50,7 +52,20 @@ impl HttpClient {
     }
 
     pub fn new(url: HttpUrl, tls: Option<TlsClientContext>, timeouts: HttpTimeouts) -> HttpClient {
-        HttpClient { url, tls, timeouts }
+        HttpClient {
+            url,
+            tls,
+            timeouts,
+            body_bytes_max: DOCUMENT_BYTES_MAX,
+        }
+    }
+
+    /// Replaces the limit of 1 MiB.
+    pub fn with_body_bytes_max(self, body_bytes_max: usize) -> HttpClient {
+        HttpClient {
+            body_bytes_max,
+            ..self
+        }
     }
 
     /// Returns the body of a successful response. Follows redirections.
@@ -131,13 +146,19 @@ impl HttpClient {
         let session =
             session.map_err(|error| OAuthProviderRequestError::permanent(error.to_string()))?;
         let response = self.connect(url).and_then(|socket| match session {
-            Some(session) => send(rustls::StreamOwned::new(session, socket), &request),
-            None => send(socket, &request),
+            Some(session) => self.send(rustls::StreamOwned::new(session, socket), &request),
+            None => self.send(socket, &request),
         });
         response.map_err(|error| match tls::explain_io(&error, TlsPeerRole::Server) {
             Some(reason) => OAuthProviderRequestError::permanent(reason),
             None => OAuthProviderRequestError::transient(error.to_string()),
         })
+    }
+
+    fn send(&self, mut stream: impl Read + Write, request: &str) -> io::Result<HttpResponse> {
+        stream.write_all(request.as_bytes())?;
+        stream.flush()?;
+        read_response(&mut stream, self.body_bytes_max)
     }
 
     fn connect(&self, url: &HttpUrl) -> io::Result<SocketWithDeadline> {
@@ -206,15 +227,9 @@ impl Write for SocketWithDeadline {
     }
 }
 
-fn send(mut stream: impl Read + Write, request: &str) -> io::Result<HttpResponse> {
-    stream.write_all(request.as_bytes())?;
-    stream.flush()?;
-    read_response(&mut stream)
-}
-
 /// Reads a response whose body has a length, is in chunks, or ends with the connection.
-pub fn read_response(stream: &mut dyn Read) -> io::Result<HttpResponse> {
-    let limit = (DOCUMENT_BYTES_MAX + FRAMING_BYTES_MAX) as u64;
+pub fn read_response(stream: &mut dyn Read, bytes_max: usize) -> io::Result<HttpResponse> {
+    let limit = (bytes_max + FRAMING_BYTES_MAX) as u64;
     let mut stream = BufReader::new(stream.take(limit));
     let mut head = read_head(&mut stream)?;
     while (100..200).contains(&head.status) {
@@ -222,12 +237,12 @@ pub fn read_response(stream: &mut dyn Read) -> io::Result<HttpResponse> {
     }
     let mut body = Vec::new();
     match head.content_length {
-        _ if head.is_chunked => read_chunks(&mut stream, &mut body)?,
-        Some(length) => read_more(&mut stream, length, &mut body)?,
+        _ if head.is_chunked => read_chunks(&mut stream, &mut body, bytes_max)?,
+        Some(length) => read_more(&mut stream, length, &mut body, bytes_max)?,
         None => match stream.read_to_end(&mut body) {
             // Many servers close without TLS's notification. JSON that was cut is not valid.
             Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
-            _ if body.len() > DOCUMENT_BYTES_MAX => return Err(too_large()),
+            _ if body.len() > bytes_max => return Err(too_large(bytes_max)),
             _ => {}
         },
     }
@@ -270,13 +285,13 @@ fn read_head(stream: &mut impl BufRead) -> io::Result<HttpResponseHead> {
     }
 }
 
-fn read_chunks(stream: &mut impl BufRead, body: &mut Vec<u8>) -> io::Result<()> {
+fn read_chunks(stream: &mut impl BufRead, body: &mut Vec<u8>, bytes_max: usize) -> io::Result<()> {
     loop {
         let line = read_line(stream)?;
         let size = line.split(';').next().unwrap_or_default().trim();
         match usize::from_str_radix(size, 16).map_err(|_| not_http())? {
             0 => return Ok(()),
-            size => read_more(stream, size, body)?,
+            size => read_more(stream, size, body, bytes_max)?,
         }
         if !read_line(stream)?.is_empty() {
             return Err(not_http());
@@ -284,9 +299,14 @@ fn read_chunks(stream: &mut impl BufRead, body: &mut Vec<u8>) -> io::Result<()> 
     }
 }
 
-fn read_more(stream: &mut impl BufRead, bytes: usize, body: &mut Vec<u8>) -> io::Result<()> {
-    if bytes > DOCUMENT_BYTES_MAX - body.len() {
-        return Err(too_large());
+fn read_more(
+    stream: &mut impl BufRead,
+    bytes: usize,
+    body: &mut Vec<u8>,
+    bytes_max: usize,
+) -> io::Result<()> {
+    if bytes > bytes_max - body.len() {
+        return Err(too_large(bytes_max));
     }
     match stream.take(bytes as u64).read_to_end(body)? == bytes {
         true => Ok(()),
@@ -309,8 +329,8 @@ fn incomplete() -> io::Error {
     io::Error::other("its response is incomplete")
 }
 
-fn too_large() -> io::Error {
-    io::Error::other(TOO_LARGE)
+fn too_large(bytes_max: usize) -> io::Error {
+    io::Error::other(format!("{TOO_LARGE} {} MiB", bytes_max >> 20))
 }
 
 #[cfg(test)]
@@ -320,7 +340,7 @@ mod tests {
     use super::*;
 
     fn body(response: &str) -> Result<String, String> {
-        let response = read_response(&mut response.as_bytes());
+        let response = read_response(&mut response.as_bytes(), DOCUMENT_BYTES_MAX);
         let body = response.map_err(|error| error.to_string())?.body;
         Ok(String::from_utf8(body).unwrap())
     }
