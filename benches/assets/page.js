@@ -35,13 +35,18 @@ function plotLine(entry, plot) {
  */
 function follow(plot, lines, caption) {
   const all = lines.flatMap((line) => line.points).sort((a, b) => a[0] - b[0]);
+  // Each curve of a search has its own rates, so a value names its rate unless the caption does.
+  const isSparse = plot.querySelector(".markers") !== null;
   /** @type {PlotPoint | undefined} */
   let selected;
   /** @param {PlotPoint | undefined} point */
   const select = (point) => {
     selected = point;
     caption.textContent = point?.[2] ?? "";
-    for (const line of lines) mark(line, point && pointAt(line.points, point[0]));
+    for (const line of lines) {
+      const own = point && pointAt(line.points, point[0]);
+      mark(line, own, isSparse && own && own[2] !== point[2] ? ` at ${own[2]}` : "");
+    }
   };
   plot.addEventListener("pointermove", ({ clientX }) => {
     const { left, width } = plot.getBoundingClientRect();
@@ -90,9 +95,10 @@ function nearest(points, x) {
 /**
  * @param {PlotLine} line
  * @param {PlotPoint | undefined} point
+ * @param {string} suffix
  */
-function mark({ value, marker }, point) {
-  value.textContent = point?.[3] ?? "";
+function mark({ value, marker }, point, suffix) {
+  value.textContent = point ? point[3] + suffix : "";
   marker.r.baseVal.value = point ? 5 : 0;
   if (point) [marker.cx.baseVal.value, marker.cy.baseVal.value] = [point[0], point[1]];
 }

@@ -43,6 +43,20 @@ browserTest("the pointer and the keyboard show the figures of the tables", async
   assert.equal(await percentiles.locator("output").textContent(), "");
 });
 
+browserTest("each search is a curve, whose values name their own rates", async () => {
+  for (const percentile of ["p50", "p99", "p99.9"]) {
+    const plot = page.getByRole("img", { name: `Publish latency ${percentile} by rate` });
+    assert.equal(await plot.locator(".line").count(), 2);
+    assert.equal(await plot.getByText("limit 8 ms").count(), percentile === "p99" ? 1 : 0);
+  }
+  const figure = page.locator("figure", { hasText: "Publish latency p99 by rate" });
+  await figure.getByRole("img").focus();
+  await press("End");
+  assert.equal(await figure.locator("output").textContent(), "700 records/s");
+  const values = await figure.locator("li b").allTextContents();
+  assert.deepEqual(values, ["6.00 ms at 600 records/s", "7.00 ms"]);
+});
+
 browserTest("it follows the theme, and fits a phone", async () => {
   const backgrounds = new Set();
   for (const colorScheme of /** @type {const} */ (["light", "dark"])) {

@@ -38,6 +38,7 @@ fn records_that_are_deleted_before_a_group_reads_them_are_lost() {
     assert_eq!((run.accounting.lost, run.accounting.consumed), (300, 700));
     assert_has_error(&run, "OFFSET_OUT_OF_RANGE");
     assert!(run.has_failed());
+    assert!(run.disk.is_some() && run.disk_bytes_per_record().is_none());
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! nothing in the cluster, also after a signal; `bench compare` warms and interleaves its targets.
 
 mod compare;
+mod resources;
 mod signals;
 
 use std::fs;

@@ -108,6 +108,19 @@ fn a_report_repeats_the_outputs_of_its_run() {
 }
 
 #[test]
+fn a_search_that_an_earlier_release_saved_gets_the_plot_that_it_has_figures_for() {
+    let fixture = BenchOutputFixture::start();
+    fixture.write("a.json", include_str!("bench_outputs/earlier_search.json"));
+    let text = fixture.bench("report a.json --html a.html").succeeded();
+    assert!(
+        text.contains("Rate search on earlier") && !text.contains("on the wire"),
+        "{text}"
+    );
+    let page = fixture.read("a.html");
+    assert!(page.contains("Latency p99 by rate") && !page.contains("p50 by rate"));
+}
+
+#[test]
 fn mistakes_with_outputs_are_named_and_change_no_file() {
     let fixture = BenchOutputFixture::start();
     let run = fixture.run("--set producers.records=1 --quiet --json");
@@ -165,6 +178,17 @@ fn the_page_shows_runs_side_by_side_in_a_browser() {
     run["settings"] = json!([{"name": HOSTILE_NAME, "value": HOSTILE_NAME}]);
     run["measurements"]["end"] = json!({"failed": HOSTILE_NAME});
     run["measurements"]["errors"] = json!([{"message": HOSTILE_NAME, "count": 7}]);
+    let search = |target: &str, rates: [f64; 2]| {
+        let steps = rates.map(|rate| {
+            json!({"intended_records_per_second": rate, "records_per_second": rate,
+                   "p50_ms": rate / 200.0, "p99_ms": rate / 100.0, "p999_ms": rate / 50.0})
+        });
+        json!({"target": target, "latency": "publish", "p99_ms_max": 8.0, "steps": steps})
+    };
+    single["rate_searches"] = json!([
+        search(HOSTILE_NAME, [100.0, 600.0]),
+        search("b", [200.0, 700.0])
+    ]);
     fixture.write("single.json", &single.to_string());
     let report = "report compared.json single.json --html page.html --svg plots";
     fixture.bench(report).succeeded();

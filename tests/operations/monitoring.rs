@@ -10,7 +10,8 @@ mod traffic;
 
 use std::path::PathBuf;
 
-use chiplog_tests::paths::tests_directory;
+use chiplog_tests::node::Setup;
+use chiplog_tests::paths::{target_directory, tests_directory};
 
 pub use page_format::{
     KRAFT_CONTROLLER_SERIES_HEADING, KRAFT_SERIES_HEADING, TIERED_SERIES_HEADING,
@@ -23,6 +24,17 @@ const NAMING_SCHEMES: [&str; 3] = ["strimzi", "confluent", "reporter"];
 /// The absolute path of a file or folder of the project.
 fn project_path(path: &str) -> PathBuf {
     tests_directory().join("..").join(path)
+}
+
+/// Adds jmx_exporter's agent to a broker of Kafka.
+pub fn with_jmx_exporter(setup: Setup, port: u16) -> Setup {
+    let agent =
+        target_directory().join("peers/jmx-exporter/libs/jmx_prometheus_javaagent-1.0.1.jar");
+    assert!(agent.exists(), "{agent:?} is missing: cargo xtask peers");
+    let rules = project_path("tests/peers/jmx-exporter/rules.yml");
+    let (agent, rules) = (agent.display(), rules.display());
+    let option = format!("-javaagent:{agent}=127.0.0.1:{port}:{rules}");
+    setup.variable("KAFKA_OPTS", &option)
 }
 
 /// Replaces `$name` and `${name}` as Grafana does.

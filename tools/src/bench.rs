@@ -1,11 +1,13 @@
 //! `chiplog bench`: the load generator of benches/generator/, against any Kafka broker.
 
 mod compare;
+mod compared_targets;
 mod output;
 mod progress;
 mod replace_file;
 mod report;
 mod run;
+mod search;
 mod signals;
 mod target;
 mod workload_runner;
@@ -27,7 +29,7 @@ use client::note;
 pub enum BenchSubcommand {
     /// Run a workload of producers and consumer groups, or search for its highest rate.
     Run(Box<run::BenchRunOptions>),
-    /// Run a workload against several clusters in turns, and report their ratios.
+    /// Run a workload against several clusters or with several settings in turns, and report their ratios.
     Compare(Box<compare::BenchCompareOptions>),
     /// List the built-in workloads, or print one.
     Workloads(workloads::BenchWorkloadListOptions),

@@ -4,6 +4,7 @@
 //! warnings, where a run must count the error or fail.
 
 mod leader_map;
+mod log_sizes;
 mod topics;
 
 use std::collections::BTreeMap;

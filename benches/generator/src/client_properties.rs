@@ -1,5 +1,6 @@
 //! Reads a file with Kafka's client properties, of which the benchmark uses those about security.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
@@ -8,18 +9,28 @@ use security::config_providers;
 use security::connector::{ClientSecurityConnector, is_security_key};
 use security::properties_file::PropertiesFile;
 
+use crate::broker_metrics::is_metrics_key;
 use crate::{BenchError, IoErrorContextExt, Result};
+
+/// What a file says.
+#[derive(Default)]
+pub struct BenchClientProperties {
+    /// For the connections to brokers.
+    pub connector: ClientSecurityConnector,
+    /// All properties, after their config providers.
+    pub values: BTreeMap<String, String>,
+}
 
 /// Loads the stores and credentials that the file names, and warns about its other properties on standard error.
 /// Without a file connections are plain.
-pub fn connector(path: Option<&Path>) -> Result<ClientSecurityConnector> {
+pub fn read(path: Option<&Path>) -> Result<BenchClientProperties> {
     let Some(path) = path else {
-        return Ok(ClientSecurityConnector::default());
+        return Ok(BenchClientProperties::default());
     };
     let name = path.display();
     let unusable = |cause: String| BenchError::Unusable(format!("{name}: {cause}"));
     let bytes = fs::read(path).context(format!("reading {name}"))?;
-    let file = PropertiesFile::parse(&bytes, is_security_key).map_err(unusable)?;
+    let file = PropertiesFile::parse(&bytes, is_used).map_err(unusable)?;
     let origins = file.origins(path);
     let mut properties = file.values;
     let warn = |warning: String| {
@@ -34,11 +45,18 @@ pub fn connector(path: Option<&Path>) -> Result<ClientSecurityConnector> {
         let located = origins.locate(&error.to_string(), "");
         located.map_or_else(|| unusable(error.to_string()), BenchError::Unusable)
     })?;
-    let unused = properties.keys().filter(|key| !is_security_key(key));
+    let unused = properties.keys().filter(|key| !is_used(key));
     let unused = unused.map(|key| format!("{key} has no effect: options describe the load"));
     unused
         .chain(file.warnings)
         .chain(connector.warnings().iter().cloned())
         .for_each(warn);
-    Ok(connector)
+    Ok(BenchClientProperties {
+        connector,
+        values: properties,
+    })
+}
+
+fn is_used(key: &str) -> bool {
+    is_security_key(key) || is_metrics_key(key)
 }

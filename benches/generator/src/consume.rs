@@ -18,7 +18,7 @@ pub fn run(
     observer: ProgressObserver<'_>,
 ) -> Result<ConsumeBenchReport> {
     options.check()?;
-    let connector = client_properties::connector(options.command_config.as_deref())?;
+    let connector = client_properties::read(options.command_config.as_deref())?.connector;
     let mut cluster = BenchAdminClient::connect(&options.bootstrap_server, &connector)?;
     cluster.existing_topic(&options.topic, "")?;
     let mut run = StrictRun::start(&options.plan(), &options.bootstrap_server, &connector)?;

@@ -17,6 +17,7 @@ mod acquired_records;
 mod assignment;
 mod batch_factory;
 mod broker_link;
+mod broker_scrapes;
 mod consumer;
 mod coordinator_client;
 mod error_log;
@@ -59,7 +60,7 @@ pub use strict::ProgressObserver;
 use crate::admin_client::BenchOffsetSpec;
 use crate::clock::{Nanos, unix_millis};
 use crate::process_cost::ProcessResourceUsage;
-use crate::results::{BenchIntervalSample, BenchRunEnd, BenchRunMeasurements};
+use crate::results::{BenchDiskUsage, BenchIntervalSample, BenchRunEnd, BenchRunMeasurements};
 use crate::{BenchError, IoErrorContextExt, Result};
 use phases::{BenchRunPhases, CHECK_INTERVAL, early_end};
 use run_context::{BenchRunContext, RETRY_BACKOFF};
@@ -106,6 +107,7 @@ pub fn run(
     };
     if let Some(end) = phases.run_all().break_value() {
         load.stop(LEAVE_EARLY_WITHIN);
+        recorder.add_scrapes(&|| true);
         return Ok(recorder.finish(end, None));
     }
     load.stop(Nanos(0));
@@ -115,6 +117,13 @@ pub fn run(
         let ends = log_ends(&shared)?;
         share_offsets::find_skipped(&shared, &ends).map(|()| ends)
     });
+    recorder.add_scrapes(&|| stop.load(Ordering::Relaxed));
+    if let Ok(Some(_)) = checked {
+        let shared = Arc::clone(&run);
+        if let Some(disk) = unless_stopped(stop, move || disk_usage(&shared)).transpose() {
+            recorder.add_disk_usage(disk);
+        }
+    }
     Ok(match checked {
         Ok(Some(log_ends)) => recorder.finish(BenchRunEnd::Completed, Some(log_ends)),
         Ok(None) => recorder.finish(BenchRunEnd::Interrupted, None),
@@ -186,6 +195,20 @@ fn log_ends(run: &BenchRunContext) -> Result<Vec<Vec<i64>>> {
         RETRY_BACKOFF.pause();
     };
     (0..run.topics.len()).map(of_topic).collect()
+}
+
+/// The starts of the logs are read after their sizes, so that no deletion before those is missed.
+fn disk_usage(run: &BenchRunContext) -> Result<BenchDiskUsage> {
+    let mut admin = run.connect_to_any_broker()?;
+    let bytes = admin.log_bytes(&run.plan.topics, run.request_timeout())?;
+    let mut has_all_records = true;
+    for (index, topic) in run.topics.iter().enumerate() {
+        has_all_records &= run.offsets(index, BenchOffsetSpec::Earliest)? == topic.first_offsets;
+    }
+    Ok(BenchDiskUsage {
+        bytes,
+        has_all_records,
+    })
 }
 
 /// Runs blocking work on another thread. Returns `None` if `stop` is set first, and leaves the thread to end by itself.

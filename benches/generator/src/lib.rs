@@ -6,6 +6,7 @@
 
 pub mod admin_client;
 mod batch_template;
+pub mod broker_metrics;
 pub mod client_properties;
 pub mod clock;
 mod connection;

@@ -1,7 +1,7 @@
 //! Turns results into text, a page, plots and the formats of other tools. It opens no file.
 //!
-//! `columns` pools the rounds of each target. `tables` and `plots` choose and word the figures once,
-//! and `text` and `page` lay them out. Names and messages are escaped where they are laid out.
+//! `columns` pools the rounds of each target. `tables`, `plots` and `rate_searches` choose and word the figures
+//! once, and `text` and `page` lay them out. Names and messages are escaped where they are laid out.
 
 mod columns;
 mod interval_log;
@@ -11,6 +11,7 @@ mod page;
 mod plots;
 mod producer_perf;
 mod progress_lines;
+mod rate_searches;
 pub mod svg;
 mod tables;
 mod text;

@@ -65,7 +65,7 @@ pub fn run(
 /// Creates the topic if that option is set, and connects.
 fn start(options: &ProduceBenchOptions) -> Result<StrictRun> {
     options.check()?;
-    let connector = client_properties::connector(options.command_config.as_deref())?;
+    let connector = client_properties::read(options.command_config.as_deref())?.connector;
     let mut cluster = BenchAdminClient::connect(&options.bootstrap_server, &connector)?;
     if options.create_topic {
         cluster.controller()?.create_topic(&BenchTopicSpec {

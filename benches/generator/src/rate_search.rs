@@ -3,9 +3,13 @@
 //! A run without a fixed rate gives the first rate to try. The search moves up or down from there until one rate
 //! has passed and one has failed, and then bisects. A rate fails only if it does so twice: one pause of a machine
 //! would otherwise end the search far too low.
+//!
+//! Those steps crowd around the result. So a few lower rates follow, which complete the curve of latency by rate.
 
 use crate::driver::RECORDS_PER_SECOND_MAX;
-use crate::results::{BenchRateSearch, BenchRateSearchStep, BenchRunMeasurements};
+use crate::results::{
+    BenchRateSearch, BenchRateSearchStep, BenchRunMeasurements, RateSearchLatencyKind,
+};
 
 /// The maximum number of runs.
 pub const STEPS_MAX: usize = 30;
@@ -16,15 +20,10 @@ const STEP_DOWN: f64 = 4.0;
 /// The search gives up below the first rate divided by this.
 const DESCENT_MAX: f64 = 1000.0;
 const ACKNOWLEDGED_SHARE_MIN: f64 = 0.97;
-
-/// The latency that the limit applies to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RateSearchLatencyKind {
-    /// Until the acknowledgement.
-    Publish,
-    /// Until a consumer at the tail has the record.
-    EndToEnd,
-}
+/// The shares of the highest rate at which the curve needs a point.
+const CURVE_SHARES: [f64; 3] = [0.75, 0.5, 0.25];
+/// A step that is within this share of the highest rate from such a point stands for it.
+const CURVE_TOLERANCE: f64 = 0.1;
 
 impl BenchRateSearch {
     /// Judges a completed run, adds it as a step, and returns whether it is the best so far.
@@ -54,7 +53,9 @@ impl BenchRateSearch {
         self.steps.push(BenchRateSearchStep {
             intended_records_per_second: intended,
             records_per_second,
+            p50_ms: Some(latencies.at_quantile(0.5).millis()),
             p99_ms,
+            p999_ms: Some(latencies.at_quantile(0.999).millis()),
             failure: failure.map(|cause| match run.generator_limit() {
                 Some(_) => format!("{cause}; the load generator was the limit"),
                 None => cause.to_owned(),
@@ -69,6 +70,13 @@ impl BenchRateSearch {
 
     /// The fixed rate of the next step; `None` if the search has ended. The first step has no fixed rate.
     pub fn next_rate(&self) -> Option<u64> {
+        if self.steps.len() >= STEPS_MAX {
+            return None;
+        }
+        self.next_candidate().or_else(|| self.next_curve_rate())
+    }
+
+    fn next_candidate(&self) -> Option<u64> {
         let first_rate = self.steps.first()?.records_per_second;
         let passed = self.highest_records_per_second;
         let failures = self.steps.iter().filter(|step| step.failure.is_some());
@@ -77,7 +85,6 @@ impl BenchRateSearch {
         let failed = failures.iter().copied().min_by(f64::total_cmp);
         let has_failed_once = |rate| failures.iter().filter(|it| **it == rate).count() == 1;
         let next = match (passed, failed) {
-            _ if self.steps.len() >= STEPS_MAX => return None,
             (_, Some(failed)) if has_failed_once(failed) => return Some(failed as u64),
             (None, None) => first_rate,
             (Some(passed), None) => (passed * STEP_UP).ceil(),
@@ -89,6 +96,15 @@ impl BenchRateSearch {
         let next = with_three_digits(next).min(RECORDS_PER_SECOND_MAX);
         let is_new = next as f64 > passed.unwrap_or(0.0) && Some(next as f64) != failed;
         is_new.then_some(next)
+    }
+
+    fn next_curve_rate(&self) -> Option<u64> {
+        let highest = self.highest_records_per_second?;
+        let tried = || (self.steps.iter()).filter_map(|it| it.intended_records_per_second);
+        let rates = CURVE_SHARES.map(|share| with_three_digits(highest * share).max(1));
+        let is_missing =
+            |rate: &u64| tried().all(|it| (it - *rate as f64).abs() > highest * CURVE_TOLERANCE);
+        rates.into_iter().find(is_missing)
     }
 }
 
@@ -150,6 +166,15 @@ mod tests {
             assert!(expected.contains(&highest), "{found:?}");
             assert!(found.steps.len() < STEPS_MAX, "{found:?}");
         }
+    }
+
+    #[test]
+    fn lower_rates_complete_the_curve_and_cannot_change_the_result() {
+        let found = search(1000, |_, rate| if rate == 1000 { 2.0 } else { 50.0 });
+        let last = found.steps.iter().rev().take(3);
+        let rates = Vec::from_iter(last.filter_map(|it| it.intended_records_per_second));
+        assert_eq!(rates, [250.0, 500.0, 750.0]);
+        assert_eq!(found.highest_records_per_second, Some(1000.0));
     }
 
     #[test]

@@ -85,9 +85,23 @@ const METRICS: &[ComparedMetricDefinition] = {
         row(("end-to-end latency p99.9", "ms"), Latency, |it| {
             millis(&it.end_to_end_latency, 0.999)
         }),
-        steady(row(("broker CPU", "µs/record"), BrokerCost, cpu_us)),
+        steady(row(("broker CPU", "µs/record"), BrokerCost, |it| {
+            it.per_record(it.brokers?.cpu_seconds * 1e6)
+        })),
         row(("broker memory", "MiB"), BrokerCost, |it| {
-            it.brokers.map(|it| it.rss_peak_mib)
+            it.brokers.map(|it| it.rss_peak_mib).filter(|it| *it > 0.0)
+        }),
+        row(("after compression", "bytes/record"), BrokerCost, |it| {
+            it.bytes_per_record(it.transferred.batch_bytes)
+        }),
+        row(("sent on the wire", "bytes/record"), BrokerCost, |it| {
+            it.bytes_per_record(it.transferred.sent_bytes)
+        }),
+        row(("received on the wire", "bytes/record"), BrokerCost, |it| {
+            it.bytes_per_record(it.transferred.received_bytes)
+        }),
+        row(("on disk", "bytes/record"), BrokerCost, |it| {
+            it.disk_bytes_per_record()
         }),
     ]
 };
@@ -226,14 +240,6 @@ fn millis(latencies: &RecordedLatencies, quantile: f64) -> Option<f64> {
     (!latencies.is_empty()).then(|| latencies.at_quantile(quantile).millis())
 }
 
-/// The brokers' CPU time for a produced record, or for a record of the backlog if producers are idle.
-fn cpu_us(run: &BenchRunMeasurements) -> Option<f64> {
-    run.broker_cpu_us_per_record().or_else(|| {
-        let records = run.catch_up?.read.records;
-        (records > 0).then_some(run.brokers?.cpu_seconds * 1e6 / records as f64)
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use BenchComparisonVerdict::{Better, GeneratorLimited, Noise, TooFewRounds, Worse};
@@ -338,6 +344,11 @@ mod tests {
     fn missing_figures_give_no_row_and_zero_gives_no_ratio() {
         let metrics = comparison([&[100], &[200]], [0.0; 2]).metrics;
         assert!(metrics.iter().all(|it| !it.name.starts_with("end-to-end")));
+        assert_eq!(metrics.last().unwrap().name, "broker CPU");
+        let (mut idle, busy) = (round(100), round(100));
+        idle.brokers = Some(BenchBrokerUsage::default());
+        let targets = vec![BenchComparedTarget::default(); 2];
+        let metrics = compare("w", targets, &[vec![&idle], vec![&busy]]).metrics;
         assert_eq!(metrics.last().unwrap().ratios, [None]);
         assert_eq!(comparison([&[100], &[]], [0.0; 2]).metrics, []);
     }

@@ -22,7 +22,7 @@ use std::path::Path;
 
 use crate::driver::{BenchProducerRate, BenchRunPlan};
 use crate::results::BenchWorkloadSetting;
-pub use adjustments::BenchWorkloadAdjustments;
+pub use adjustments::{BenchTargetAssignment, BenchWorkloadAdjustments};
 use settings::WorkloadFileSettings;
 
 const FILE_BYTES_MAX: u64 = 64 << 10;
@@ -59,15 +59,25 @@ pub struct BenchWorkloadTopics {
     pub config: Vec<(String, String)>,
 }
 
-impl BenchWorkload {
-    /// Loads the built-in workload of this name, or else the file with this path. The error names the file,
+/// A workload before options change it. Its file is read once, since it may be a pipe.
+pub struct BenchWorkloadSource {
+    name: String,
+    settings: WorkloadFileSettings,
+    notes: Vec<String>,
+}
+
+impl BenchWorkloadSource {
+    /// Reads the built-in workload of this name, or else the file with this path. The error names the file,
     /// the line and the cause.
-    pub fn load(name: &str, adjustments: &BenchWorkloadAdjustments) -> Result<Self, String> {
-        if let Some(toml) = built_in::toml(name) {
-            let settings = WorkloadFileSettings::parse(Path::new(name), toml)?;
-            return adjustments.apply(name, settings);
-        }
+    pub fn read(name: &str) -> Result<Self, String> {
         let path = Path::new(name);
+        if let Some(toml) = built_in::toml(name) {
+            return Ok(Self {
+                name: name.to_owned(),
+                settings: WorkloadFileSettings::parse(path, toml)?,
+                notes: Vec::new(),
+            });
+        }
         let bytes = read_up_to(path, FILE_BYTES_MAX).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => {
                 format!("{name}: no such file, and {}", built_in::hint(name))
@@ -80,9 +90,29 @@ impl BenchWorkload {
             true => open_messaging::translate(path, &text)?,
             false => (WorkloadFileSettings::parse(path, &text)?, Vec::new()),
         };
-        let mut workload = adjustments.apply(&stem, settings)?;
-        workload.notes.splice(..0, notes);
+        Ok(Self {
+            name: stem.into_owned(),
+            settings,
+            notes,
+        })
+    }
+
+    /// Applies the changes for all targets and then those for one, and checks the result.
+    pub fn adjusted(
+        &self,
+        adjustments: &BenchWorkloadAdjustments,
+        of_target: &[BenchTargetAssignment],
+    ) -> Result<BenchWorkload, String> {
+        let mut workload = adjustments.apply(&self.name, self.settings.clone(), of_target)?;
+        workload.notes.splice(..0, self.notes.iter().cloned());
         Ok(workload)
+    }
+}
+
+impl BenchWorkload {
+    /// Reads and adjusts the workload of a single target.
+    pub fn load(name: &str, adjustments: &BenchWorkloadAdjustments) -> Result<Self, String> {
+        BenchWorkloadSource::read(name)?.adjusted(adjustments, &[])
     }
 
     /// This workload for its whole duration at a fixed rate in records per second, or at the highest rate.

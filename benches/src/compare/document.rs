@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use generator::output::svg::{SvgLinePlot, SvgPlotLine, SvgPlotScale};
+use generator::output::svg::{SvgLinePlot, SvgLineStyle, SvgPlotLine, SvgPlotScale};
 use generator::{BenchError, IoErrorContextExt, Result};
 
 use crate::fail_over::{AFTER_FREEZE, AFTER_KILL, AFTER_STOP};
@@ -272,6 +272,8 @@ impl Measured<'_> {
             y_label: "ms".to_owned(),
             x_axis: SvgPlotScale::Linear,
             y_axis: SvgPlotScale::Logarithmic,
+            style: SvgLineStyle::Plain,
+            y_limit: None,
             lines: self.sides.brokers().map(line).into(),
         }
     }

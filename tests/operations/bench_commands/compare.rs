@@ -1,4 +1,4 @@
-//! `chiplog bench compare` against two nodes.
+//! `chiplog bench compare` against two nodes, and with several settings against one.
 
 use chiplog_tests::node::Node;
 
@@ -31,6 +31,48 @@ fn targets_are_warmed_take_turns_and_get_ratios() {
         assert_ne!(ratio["verdict"], "too_few_rounds");
     }
     nodes.iter().for_each(assert_nothing_remains);
+}
+
+#[test]
+fn a_topics_setting_varies_on_one_cluster() {
+    let node = Node::start_with(setup());
+    let results = results(&format!(
+        "compare {SHORT} --target a={} --set producers.compression=none --rounds 1 \
+         --vary topics.config.compression.type=producer,gzip --warmup-rounds 0",
+        node.bootstrap()
+    ));
+    let comparison = &results["comparisons"][0];
+    assert_eq!(comparison["targets"][1]["name"], "compression.type=gzip");
+    let ratio = |name: &str| {
+        let metrics = comparison["metrics"].as_array().unwrap();
+        let metric = metrics.iter().find(|it| it["name"] == name).unwrap();
+        metric["ratios"][0]["ratio"]["median"].as_f64().unwrap()
+    };
+    assert!(
+        ratio("on disk") < 0.9 * ratio("after compression"),
+        "{comparison}"
+    );
+    assert_nothing_remains(&node);
+}
+
+#[test]
+fn each_target_gets_a_search_with_the_same_latency() {
+    let node = Node::start_with(setup());
+    let options = "--target a=@ --target b=@ --set b:producers.acks=0 --set groups.1.members=1 \
+                   --duration 20ms --p99-limit 1us --warmup-rounds 0";
+    let options = options.replace('@', &node.bootstrap());
+    let results = results(&format!(
+        "compare linkedin-producer-no-replication {options}"
+    ));
+    for (index, target) in ["a", "b"].into_iter().enumerate() {
+        let search = &results["rate_searches"][index];
+        assert_eq!(results["runs"][index]["target"], target);
+        assert_eq!([&search["target"], &search["latency"]], [target, "publish"]);
+        let step = &search["steps"][1];
+        let percentiles = ["p50_ms", "p99_ms", "p999_ms"].map(|it| step[it].as_f64().unwrap());
+        assert!(percentiles[0] > 0.0 && percentiles.is_sorted(), "{search}");
+    }
+    assert_nothing_remains(&node);
 }
 
 #[test]

@@ -6,13 +6,13 @@ mod long {
     use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, POLL};
     use chiplog_tests::fetched::{Isolation, fetch};
     use chiplog_tests::node::Setup;
-    use chiplog_tests::paths::{free_port, target_directory};
+    use chiplog_tests::paths::free_port;
     use chiplog_tests::raw::{batch, batch_by, produce_to, try_end_offset};
     use chiplog_tests::state::{SOON, reach_in_steps};
 
     use crate::http::HttpTestClient;
     use crate::metrics_page::MetricsPage;
-    use crate::monitoring::project_path;
+    use crate::monitoring::with_jmx_exporter;
 
     const MESSAGE_TOO_LARGE: i16 = 10;
     const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
@@ -109,13 +109,7 @@ mod long {
         if kind == BrokerKind::Chiplog {
             return setup.set("chiplog.http.listener", &format!("127.0.0.1:{port}"));
         }
-        let agent =
-            target_directory().join("peers/jmx-exporter/libs/jmx_prometheus_javaagent-1.0.1.jar");
-        assert!(agent.exists(), "{agent:?} is missing: cargo xtask peers");
-        let rules = project_path("tests/peers/jmx-exporter/rules.yml");
-        let (agent, rules) = (agent.display(), rules.display());
-        let option = format!("-javaagent:{agent}=127.0.0.1:{port}:{rules}");
-        setup.variable("KAFKA_OPTS", &option)
+        with_jmx_exporter(setup, port)
     }
 
     /// Sends each request once, since a repeated one would count again.

@@ -2,12 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use client::{
     ClientResult, ToolClientError, ToolClientSettings, ToolClusterClient, known_properties, note,
+    terminal,
 };
-use generator::workload::BenchWorkloadTopics;
+use generator::broker_metrics::BrokerMetricsEndpoint;
+use generator::process_cost::ProcessResourceUsage;
+use generator::workload::{BenchWorkload, BenchWorkloadTopics};
 use protocol::config_values::ValidatedConfigValues;
 use protocol::error::ErrorCode;
 use protocol::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
@@ -24,14 +28,32 @@ const REQUEST_PARTITIONS_MAX: i32 = 5000;
 const REQUEST_TOPICS_MAX: usize = 200;
 /// A group that remains costs little, so its coordinator is not waited for long.
 const GROUP_DELETION_TIMEOUT: Duration = Duration::from_secs(10);
+/// Each is scraped by a thread of its own.
+const METRICS_ENDPOINTS_MAX: usize = 256;
+
+/// A cluster with the workload that it gets.
+pub struct BenchTarget {
+    pub cluster: BenchTargetCluster,
+    pub workload: BenchWorkload,
+}
+
+/// Where the CPU time of a cluster's brokers is read.
+#[derive(Default)]
+pub struct BenchBrokerSources<'a> {
+    pub pids: Vec<u32>,
+    /// Each is a list of addresses with commas between them.
+    pub metrics: Vec<&'a str>,
+}
 
 /// A cluster to measure.
+#[derive(Clone)]
 pub struct BenchTargetCluster {
     pub name: String,
     pub bootstrap_servers: String,
     pub command_config: Option<PathBuf>,
     pub settings: ToolClientSettings,
     pub broker_pids: Vec<u32>,
+    pub broker_metrics: Vec<Arc<BrokerMetricsEndpoint>>,
 }
 
 impl BenchTargetCluster {
@@ -40,25 +62,36 @@ impl BenchTargetCluster {
         name: &str,
         bootstrap_servers: &str,
         properties: Option<&Path>,
-        broker_pids: Vec<u32>,
+        brokers: BenchBrokerSources<'_>,
     ) -> Result<Self, String> {
         let defaults = ValidatedConfigValues::new(BTreeMap::new(), known_properties::common);
         let defaults = defaults.map_err(|error| error.to_string())?;
         let settings = ToolClientSettings::new(&defaults, "chiplog-bench");
         let mut settings = settings.map_err(|error| error.to_string())?;
-        let connector = generator::client_properties::connector(properties);
-        settings.connector = connector.map_err(|error| error.to_string())?;
+        let file = generator::client_properties::read(properties);
+        let file = file.map_err(|error| error.to_string())?;
+        settings.connector = file.connector;
+        let endpoints = metrics_endpoints(&brokers.metrics, &file.values);
         Ok(Self {
             name: name.to_owned(),
             bootstrap_servers: bootstrap_servers.to_owned(),
             command_config: properties.map(Path::to_path_buf),
             settings,
-            broker_pids,
+            broker_pids: brokers.pids,
+            broker_metrics: endpoints.map_err(|cause| format!("--broker-metrics: {cause}"))?,
         })
     }
 
-    /// Checks that the cluster responds, and has enough brokers.
+    /// Checks that the brokers' CPU time can be read, and that the cluster responds and has enough brokers.
     pub fn check(&self, topics: &BenchWorkloadTopics) -> Result<(), String> {
+        for pid in &self.broker_pids {
+            let usage = ProcessResourceUsage::of_all(&[*pid]);
+            usage.map_err(|error| format!("--broker-pid {pid}: {error}"))?;
+        }
+        for endpoint in &self.broker_metrics {
+            let reading = endpoint.read();
+            reading.map_err(|error| format!("--broker-metrics {error}"))?;
+        }
         let brokers = self.client().and_then(|mut client| {
             client.refresh()?;
             Ok(client.broker_ids().len())
@@ -69,7 +102,17 @@ impl BenchTargetCluster {
                 "{name}: the workload has {replicas} replicas, more than the cluster has brokers; \
                  add --replication-factor {brokers}"
             )),
-            _ => Ok(()),
+            brokers => {
+                let endpoints = self.broker_metrics.len();
+                if (1..brokers).contains(&endpoints) {
+                    note!(
+                        "WARN {}: --broker-metrics names {endpoints} of {brokers} brokers, so the CPU time \
+                         of the others is left out",
+                        terminal::single_line(name)
+                    );
+                }
+                Ok(())
+            }
         }
     }
 
@@ -170,6 +213,26 @@ impl BenchTargetCluster {
     fn client(&self) -> ClientResult<ToolClusterClient> {
         ToolClusterClient::new(&self.bootstrap_servers, self.settings.clone())
     }
+}
+
+fn metrics_endpoints(
+    lists: &[&str],
+    properties: &BTreeMap<String, String>,
+) -> Result<Vec<Arc<BrokerMetricsEndpoint>>, String> {
+    let mut endpoints = Vec::<Arc<BrokerMetricsEndpoint>>::new();
+    for address in lists.iter().flat_map(|it| it.split(',')) {
+        let endpoint = BrokerMetricsEndpoint::new(address, properties)?;
+        if endpoints.iter().any(|it| it.url == endpoint.url) {
+            return Err(format!("{} is given twice", endpoint.url));
+        }
+        if endpoints.len() == METRICS_ENDPOINTS_MAX {
+            return Err(format!(
+                "a cluster may have up to {METRICS_ENDPOINTS_MAX} endpoints"
+            ));
+        }
+        endpoints.push(Arc::new(endpoint));
+    }
+    Ok(endpoints)
 }
 
 /// Adds partitions, and waits until all brokers list them: a run uses those that it finds at its start.

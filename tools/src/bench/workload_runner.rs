@@ -9,15 +9,14 @@ use clap::Args;
 use client::{ToolClientError, note};
 use generator::clock::Nanos;
 use generator::driver::{self, BenchRunPlan, THREADS_MAX};
-use generator::process_cost::ProcessResourceUsage;
 use generator::results::{BenchResults, BenchRunEnd, BenchRunMeasurements, BenchRunReport};
-use generator::workload::units::duration_text;
+use generator::workload::units::{duration_text, parse_duration};
 use generator::workload::{BenchWorkload, BenchWorkloadAdjustments};
 use protocol::error::ErrorCode;
 
 use super::output::BenchOutputOptions;
 use super::signals::BenchStopSignals;
-use super::target::BenchTargetCluster;
+use super::target::{BenchTarget, BenchTargetCluster};
 
 /// What the names of all runs begin with, so that one ACL can cover them.
 const NAME_PREFIX: &str = "chiplog-bench-";
@@ -26,12 +25,15 @@ const NAME_PREFIX: &str = "chiplog-bench-";
 #[derive(Args)]
 pub struct BenchWorkloadOptions {
     /// A TOML file, a YAML file of the OpenMessaging Benchmark, or a name that `chiplog bench workloads` lists.
-    workload: String,
+    pub workload: String,
+    /// Search for the highest rate whose 99th percentile of latency is within this time, such as 10ms.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "rate")]
+    pub p99_limit: Option<Nanos>,
     /// Number of threads, which share the producers and consumers.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=THREADS_MAX as i64))]
     threads: u16,
     #[command(flatten)]
-    adjustments: BenchWorkloadAdjustments,
+    pub adjustments: BenchWorkloadAdjustments,
     #[command(flatten)]
     output: BenchOutputOptions,
 }
@@ -54,28 +56,14 @@ struct BenchRunResources<'a> {
     groups: Vec<String>,
 }
 
-impl BenchWorkloadOptions {
-    pub fn load(&self) -> Result<BenchWorkload, String> {
-        BenchWorkload::load(&self.workload, &self.adjustments)
-    }
-}
-
 impl<'a> BenchWorkloadRunner<'a> {
     /// Finds what can be found wrong before any topic is created.
-    pub fn new(
-        options: &'a BenchWorkloadOptions,
-        workload: &BenchWorkload,
-        targets: &[BenchTargetCluster],
-    ) -> Result<Self, String> {
+    pub fn new(options: &'a BenchWorkloadOptions, targets: &[BenchTarget]) -> Result<Self, String> {
         let signals = BenchStopSignals::catch();
         let signals = signals.map_err(|error| format!("catching signals: {error}"))?;
         options.output.check()?;
         for target in targets {
-            for pid in &target.broker_pids {
-                let usage = ProcessResourceUsage::of_all(&[*pid]);
-                usage.map_err(|error| format!("--broker-pid {pid}: {error}"))?;
-            }
-            target.check(&workload.topics)?;
+            target.cluster.check(&target.workload.topics)?;
         }
         let id = getrandom::u64().map_err(|error| format!("choosing a name: {error}"))?;
         Ok(Self {
@@ -104,6 +92,7 @@ impl<'a> BenchWorkloadRunner<'a> {
             id_prefix,
             threads: self.options.threads.into(),
             broker_pids: target.broker_pids.clone(),
+            broker_metrics: target.broker_metrics.clone(),
             ..workload.plan.clone()
         };
         let measurements = self.measure(target, workload, &plan, label);
@@ -143,9 +132,10 @@ impl<'a> BenchWorkloadRunner<'a> {
         }
     }
 
-    /// Says how long `runs` of a workload take at least, if that is known.
-    pub fn note_duration(&self, workload: &BenchWorkload, runs: u32) {
-        if let Some(seconds) = workload.expected_seconds() {
+    /// Says how long `runs` of each workload take at least, if that is known.
+    pub fn note_duration<'w>(&self, workloads: impl Iterator<Item = &'w BenchWorkload>, runs: u32) {
+        let seconds: Option<f64> = workloads.map(BenchWorkload::expected_seconds).sum();
+        if let Some(seconds) = seconds {
             let whole = match seconds * f64::from(runs) {
                 seconds if seconds < 120.0 => seconds.floor(),
                 seconds => (seconds / 60.0).floor() * 60.0,
@@ -269,7 +259,8 @@ mod tests {
 
     #[test]
     fn the_command_to_delete_connects_as_the_run_did() {
-        let mut target = BenchTargetCluster::new("a", "a:1, b:2", None, Vec::new()).unwrap();
+        let mut target =
+            BenchTargetCluster::new("a", "a:1, b:2", None, Default::default()).unwrap();
         target.command_config = Some("tls.properties".into());
         let sentence = remaining_sentence(&target, &["t".to_owned()]);
         let options = "'a:1, b:2' --command-config tls.properties --delete --topic 't'";

@@ -105,16 +105,16 @@ impl<R> BenchBrokerLink<R> {
     /// Adds a request, which `write` queues with the given correlation id, returning its size. The link must have room.
     pub fn queue(
         &mut self,
-        content: R,
+        mut content: R,
         now: Nanos,
-        write: impl FnOnce(&mut BenchConnection, &R, i32) -> Result<usize>,
+        write: impl FnOnce(&mut BenchConnection, &mut R, i32) -> Result<usize>,
     ) -> Result<()> {
         let BenchBrokerLinkState::Open(connection) = &mut self.state else {
             unreachable!("a link with room is open");
         };
         let correlation = self.correlation_next;
         self.correlation_next = correlation.wrapping_add(1) & i32::MAX;
-        let written = write(connection, &content, correlation);
+        let written = write(connection, &mut content, correlation);
         self.in_flight.push_back(BenchInFlightRequest {
             correlation,
             content,

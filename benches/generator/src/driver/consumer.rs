@@ -274,6 +274,7 @@ impl BenchWorkloadConsumer {
         let Some((sent, frame)) = leader.link.next_response()? else {
             return Ok(());
         };
+        services.sample.add_exchange(sent.wire_bytes, Some(frame));
         let (now, run) = (Nanos::now(), &*services.run);
         let api = run.group(self.index).fetch.api;
         let response = api.read_response(frame, sent.correlation, FetchResponse::decode)?;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use protocol::batch::Compression;
 
+use crate::broker_metrics::BrokerMetricsEndpoint;
 use crate::clock::Nanos;
 use crate::{BenchError, Result};
 
@@ -53,6 +54,8 @@ pub struct BenchRunPlan {
     pub threads: usize,
     /// Brokers on this machine whose CPU time and memory are measured.
     pub broker_pids: Vec<u32>,
+    /// The endpoints from which that is read instead, for brokers on any machine.
+    pub broker_metrics: Vec<Arc<BrokerMetricsEndpoint>>,
     /// Set for `bench produce` and `bench consume`.
     pub strict: Option<StrictPlan>,
 }
@@ -232,6 +235,7 @@ impl Default for BenchRunPlan {
             request_timeout: Nanos::from_seconds(30.0),
             threads: 1,
             broker_pids: Vec::new(),
+            broker_metrics: Vec::new(),
             strict: None,
         }
     }

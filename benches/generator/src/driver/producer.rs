@@ -226,6 +226,9 @@ impl BenchWorkloadProducer {
             };
             link.queue(batches, now, |connection, batches, correlation| {
                 let built: Vec<_> = batches.iter().map(build).collect();
+                for (batch, (_, built)) in batches.iter_mut().zip(&built) {
+                    batch.sent_bytes = built.bytes();
+                }
                 produce_request::queue_batches(connection, &self.wire, &built, correlation)
             })?;
             has_queued = true;
@@ -237,6 +240,7 @@ impl BenchWorkloadProducer {
             && let Some(sent) = self.links[at].take_written()
         {
             let now = Nanos::now();
+            services.sample.add_exchange(sent.wire_bytes, None);
             count_request(&sent, now, services);
             (sent.content.into_iter()).for_each(|batch| self.acknowledge(batch, 0, now, services));
         }
@@ -252,6 +256,7 @@ impl BenchWorkloadProducer {
         self.links[link].transfer(event, services)?;
         let now = Nanos::now();
         while let Some((sent, frame)) = self.links[link].next_response()? {
+            services.sample.add_exchange(sent.wire_bytes, Some(frame));
             let responses = &mut self.responses;
             if produce_request::read_response(frame, &self.wire, sent.correlation, responses)?
                 > Nanos(0)
@@ -320,6 +325,8 @@ impl BenchWorkloadProducer {
         let (sample, factory) = (&mut services.sample, &services.run.batches);
         sample.produced.records += u64::from(records);
         sample.produced.bytes += factory.payload_bytes(batch.content.first_value, records);
+        sample.transferred.batches += 1;
+        sample.transferred.batch_bytes += batch.sent_bytes as u64;
         let batch = BenchTimedOffsetRange {
             offsets: base_offset..base_offset + i64::from(records),
             times: batch.times(),

@@ -23,6 +23,8 @@ pub struct BenchPendingBatch {
     pub base_sequence: i32,
     /// When the batch was first sent.
     pub sent_at: Option<Nanos>,
+    /// Its size after compression, once it was sent.
+    pub sent_bytes: usize,
     /// Ascends within a partition.
     number: u64,
     records_max: u32,
@@ -371,6 +373,7 @@ impl BenchRecordAccumulator {
                 base_sequence: -1,
                 sent_at: None,
                 number: self.batch_number_next,
+                sent_bytes: 0,
                 records_max: factory.records_max(queue.value_next),
                 created_at: now,
                 intended: None,

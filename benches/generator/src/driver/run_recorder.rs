@@ -1,18 +1,22 @@
 //! Turns the samples of the threads into the intervals and totals of a run.
 
+use super::broker_scrapes::BenchBrokerScrapes;
 use super::plan::BenchProducerRate;
 use super::run_context::BenchRunContext;
 use super::thread_sample::BenchThreadSample;
+use crate::Result;
 use crate::clock::{Nanos, unix_millis};
 use crate::process_cost::ProcessResourceUsage;
 use crate::results::{
-    BenchBrokerUsage, BenchCatchUpRead, BenchGeneratorLoad, BenchIntervalSample, BenchRunEnd,
-    BenchRunMeasurements, BenchRunPhase,
+    BenchBrokerUsage, BenchCatchUpRead, BenchDiskUsage, BenchGeneratorLoad, BenchIntervalSample,
+    BenchRunEnd, BenchRunMeasurements, BenchRunPhase,
 };
 use crate::schedule::OpenLoopSchedule;
 
 /// Intervals become twice as long after this number of them, which bounds the memory of a long run.
 const INTERVALS_PER_LENGTH: usize = 1800;
+/// A broker reads its CPU time at some point of a scrape, so a scrape that takes more of the measured time gets a warning.
+const SCRAPE_SHARE_MAX: f64 = 0.1;
 
 pub struct BenchRunRecorder<'a> {
     run: &'a BenchRunContext,
@@ -27,6 +31,8 @@ pub struct BenchRunRecorder<'a> {
     /// For each thread, in the measured phase.
     busy: Vec<Nanos>,
     brokers_before: Option<ProcessResourceUsage>,
+    /// Those at the begin and at the end of the measured phase.
+    scrapes: Vec<BenchBrokerScrapes>,
     /// The schedule of all producers together, and the number of records that were sent before it.
     schedule: Option<(OpenLoopSchedule, u64)>,
 }
@@ -49,6 +55,7 @@ impl<'a> BenchRunRecorder<'a> {
             measured: BenchThreadSample::default(),
             busy: Vec::new(),
             brokers_before: None,
+            scrapes: Vec::new(),
             schedule: None,
         }
     }
@@ -60,9 +67,11 @@ impl<'a> BenchRunRecorder<'a> {
     pub fn begin_measurement(&mut self) {
         self.measured_from = Some(self.interval_begin);
         self.brokers_before = self.read_brokers();
+        self.start_scrapes();
     }
 
     pub fn end_measurement(&mut self) {
+        self.start_scrapes();
         let after = self.brokers_before.and_then(|_| self.read_brokers());
         let usage =
             |(before, after): (ProcessResourceUsage, ProcessResourceUsage)| BenchBrokerUsage {
@@ -70,6 +79,41 @@ impl<'a> BenchRunRecorder<'a> {
                 rss_peak_mib: self.brokers_rss_kib_max as f64 / 1024.0,
             };
         self.measurements.brokers = self.brokers_before.zip(after).map(usage);
+    }
+
+    /// Waits for the brokers' endpoints, but only briefly once `is_in_a_hurry`.
+    pub fn add_scrapes(&mut self, is_in_a_hurry: &dyn Fn() -> bool) {
+        let [before, after] = &self.scrapes[..] else {
+            return;
+        };
+        let run = &mut self.measurements;
+        match before.usage_until(after, is_in_a_hurry) {
+            Ok((usage, slowest)) => {
+                run.brokers = Some(usage);
+                if slowest.seconds() > run.seconds * SCRAPE_SHARE_MAX {
+                    let warning = "The brokers' CPU time is imprecise, because a scrape took over a \
+                                   tenth of the measured time. Raise --duration.";
+                    run.measuring_problems.push(warning.to_owned());
+                }
+            }
+            Err(cause) => {
+                let warning = format!("The brokers' CPU time is not known: {cause}.");
+                run.measuring_problems.push(warning);
+            }
+        }
+    }
+
+    pub fn add_disk_usage(&mut self, usage: Result<BenchDiskUsage>) {
+        let run = &mut self.measurements;
+        run.disk = usage.as_ref().ok().copied();
+        run.measuring_problems.extend(match usage {
+            Ok(usage) if usage.has_all_records => None,
+            Ok(_) => Some(
+                "The bytes on disk for each record are not known: retention has deleted records."
+                    .to_owned(),
+            ),
+            Err(cause) => Some(format!("The bytes on disk are not known: {cause}.")),
+        });
     }
 
     /// Ends the current interval at `end`, when the samples were taken.
@@ -175,6 +219,7 @@ impl<'a> BenchRunRecorder<'a> {
             },
             produced: measured.produced,
             consumed: measured.consumed,
+            transferred: measured.transferred,
             publish_latency: (&measured.publish_latency).into(),
             end_to_end_latency: (&measured.end_to_end_latency).into(),
             catch_up: catch_up_from.map(|from| {
@@ -195,6 +240,13 @@ impl<'a> BenchRunRecorder<'a> {
                 lateness: (&measured.lateness).into(),
             },
             ..measurements
+        }
+    }
+
+    fn start_scrapes(&mut self) {
+        let endpoints = &self.run.plan.broker_metrics;
+        if !endpoints.is_empty() {
+            self.scrapes.push(BenchBrokerScrapes::start(endpoints));
         }
     }
 

@@ -198,6 +198,7 @@ impl ShareConsumer {
         let Some((sent, frame)) = link.next_response()? else {
             return Ok(());
         };
+        services.sample.add_exchange(sent.wire_bytes, Some(frame));
         let api = services.run.group(self.index).fetch.api;
         let response = api.read_response(frame, sent.correlation, ShareFetchResponse::decode)?;
         fetcher.on_response(&response, services)

@@ -5,7 +5,7 @@ use super::request_totals::RequestTotals;
 use super::run_context::BenchRunContext;
 use crate::clock::Nanos;
 use crate::latency::LatencyHistogram;
-use crate::results::{BenchRecordAccounting, BenchRecordsAndBytes};
+use crate::results::{BenchRecordAccounting, BenchRecordsAndBytes, BenchTransferredBytes};
 
 /// The counters of a thread. The fields mean the same as those of [`crate::results::BenchIntervalSample`].
 #[derive(Default)]
@@ -13,6 +13,7 @@ pub struct BenchThreadSample {
     pub produced: BenchRecordsAndBytes,
     pub consumed: BenchRecordsAndBytes,
     pub caught_up: BenchRecordsAndBytes,
+    pub transferred: BenchTransferredBytes,
     pub publish_latency: LatencyHistogram,
     pub end_to_end_latency: LatencyHistogram,
     pub lateness: LatencyHistogram,
@@ -35,12 +36,20 @@ impl BenchThreadSample {
             own.records += other.records;
             own.bytes += other.bytes;
         }
+        self.transferred = self.transferred.plus(other.transferred);
         self.publish_latency.merge(&other.publish_latency);
         self.end_to_end_latency.merge(&other.end_to_end_latency);
         self.lateness.merge(&other.lateness);
         self.produces.add(&other.produces);
         self.fetches.add(&other.fetches);
         self.cpu = self.cpu.plus(other.cpu);
+    }
+
+    /// Counts a request with the frame of its response, if it has one.
+    pub fn add_exchange(&mut self, request_bytes: usize, response: Option<&[u8]>) {
+        let response_bytes = response.map_or(0, |frame| size_of::<i32>() + frame.len());
+        self.transferred.sent_bytes += request_bytes as u64;
+        self.transferred.received_bytes += response_bytes as u64;
     }
 
     /// Counts records that a group has received.

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use crate::output::time_windows::total;
 use crate::results::{
-    BenchBrokerUsage, BenchCatchUpRead, BenchErrorCount, BenchGeneratorLoad, BenchRecordAccounting,
-    BenchResults, BenchRunEnd, BenchRunMeasurements, BenchRunPhase, BenchRunReport,
-    RecordedLatencies,
+    BenchBrokerUsage, BenchCatchUpRead, BenchDiskUsage, BenchErrorCount, BenchGeneratorLoad,
+    BenchRecordAccounting, BenchResults, BenchRunEnd, BenchRunMeasurements, BenchRunPhase,
+    BenchRunReport, BenchTransferredBytes, RecordedLatencies,
 };
 
 /// Results as all outputs show them.
@@ -89,11 +89,9 @@ impl<'a> BenchResultsView<'a> {
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.sentences(|column| column.measured.warnings());
         for comparison in &self.results.comparisons {
-            let unsteady = comparison.targets.iter().filter(|it| !it.is_steady);
-            warnings.extend(unsteady.map(|it| {
-                let (name, rounds) = (&it.name, it.warm_up_rounds);
-                format!("{name}: Its figures were not steady after the warm-up (rounds: {rounds}).")
-            }));
+            let targets = comparison.targets.iter();
+            warnings
+                .extend(targets.filter_map(|it| Some(format!("{}: {}", it.name, it.warning()?))));
         }
         warnings
     }
@@ -149,6 +147,8 @@ fn pooled(runs: &[&BenchRunReport]) -> BenchRunMeasurements {
     let generators = || all().map(|it| &it.generator);
     let shares = generators().map(|it| it.busiest_thread_share);
     let brokers: Option<Vec<_>> = all().map(|it| it.brokers).collect();
+    let disks: Option<Vec<_>> = all().map(|it| it.disk).collect();
+    let transferred = all().map(|it| it.transferred);
     let catch_ups = all().filter_map(|it| it.catch_up);
     BenchRunMeasurements {
         started_unix_ms: all().map(|it| it.started_unix_ms).min().unwrap_or(0),
@@ -157,6 +157,11 @@ fn pooled(runs: &[&BenchRunReport]) -> BenchRunMeasurements {
         intended_records_per_second: all().find_map(|it| it.intended_records_per_second),
         produced: total(all().map(|it| it.produced)),
         consumed: total(all().map(|it| it.consumed)),
+        transferred: transferred.fold(Default::default(), BenchTransferredBytes::plus),
+        disk: disks.map(|all| BenchDiskUsage {
+            bytes: all.iter().map(|it| it.bytes).fold(0, u64::saturating_add),
+            has_all_records: all.iter().all(|it| it.has_all_records),
+        }),
         publish_latency: RecordedLatencies::merged(all().map(|it| &it.publish_latency)),
         end_to_end_latency: RecordedLatencies::merged(all().map(|it| &it.end_to_end_latency)),
         catch_up: catch_ups.reduce(|a, b| BenchCatchUpRead {
@@ -176,6 +181,7 @@ fn pooled(runs: &[&BenchRunReport]) -> BenchRunMeasurements {
             cpu_seconds: all.iter().map(|it| it.cpu_seconds).sum(),
             rss_peak_mib: all.iter().map(|it| it.rss_peak_mib).fold(0.0, f64::max),
         }),
+        measuring_problems: distinct(all().flat_map(|it| &it.measuring_problems)),
         intervals,
     }
 }
@@ -234,7 +240,7 @@ mod tests {
         assert_eq!(new.measured.produced_records_per_second(), 1000.0);
         let expected = [
             "new: Acknowledged records that were lost: 5.",
-            "old: Its figures were not steady after the warm-up (rounds: 3).",
+            "old: The figures were not steady after the warm-up (rounds: 3).",
         ];
         assert_eq!(view.warnings(), expected);
     }

@@ -70,6 +70,7 @@ impl BenchResultsView<'_> {
             paragraphs("notice warning", &self.warnings()),
             paragraphs("notice", &self.notes()),
             section("", "summaries", summaries.collect()),
+            section("Latency by rate", "pairs", plots(self.rate_plots())),
             section("", "stack", tables(self.conclusion_tables())),
             section("Latency", "pairs", plots(self.percentile_plots())),
             section(over_time, "pairs", plots(self.time_plots())),

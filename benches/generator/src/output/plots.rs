@@ -2,7 +2,9 @@
 
 use crate::output::BenchResultsView;
 use crate::output::columns::distinct;
-use crate::output::svg::{SvgBar, SvgBarPanel, SvgBarPlot, SvgLinePlot, SvgPlotLine, SvgPlotScale};
+use crate::output::svg::{
+    SvgBar, SvgBarPanel, SvgBarPlot, SvgLinePlot, SvgLineStyle, SvgPlotLine, SvgPlotScale,
+};
 use crate::output::tables::{BenchLatencyKind, LATENCY_KINDS, verdict_words, with_unit};
 use crate::output::time_windows::windows;
 use crate::results::BenchComparisonVerdict::{Better, Worse};
@@ -95,7 +97,12 @@ impl BenchResultsView<'_> {
             };
             files.push((name, comparison_plot(comparison).to_svg()));
         }
-        for (stem, mut plot) in self.percentile_plots().into_iter().chain(self.time_plots()) {
+        let plots = [
+            self.rate_plots(),
+            self.percentile_plots(),
+            self.time_plots(),
+        ];
+        for (stem, mut plot) in plots.into_iter().flatten() {
             plot.title = format!("{}: {}", plot.title, self.title());
             files.push((format!("{stem}.svg"), plot.to_svg()));
         }
@@ -112,6 +119,8 @@ impl BenchResultsView<'_> {
                 y_label: "ms".to_owned(),
                 x_axis: SvgPlotScale::Percentile,
                 y_axis: SvgPlotScale::Logarithmic,
+                style: SvgLineStyle::Plain,
+                y_limit: None,
                 lines: self.lines(points.map(|it| percentile_points(of(&it.measured))))?,
             };
             Some((format!("{}-percentiles", kind.to_lowercase()), plot))
@@ -133,6 +142,8 @@ impl BenchResultsView<'_> {
                 y_label: definition.unit.to_owned(),
                 x_axis: SvgPlotScale::Linear,
                 y_axis: definition.scale,
+                style: SvgLineStyle::Plain,
+                y_limit: None,
                 lines: self.lines(points)?,
             };
             Some((definition.file_stem.to_owned(), plot))

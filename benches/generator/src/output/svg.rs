@@ -8,7 +8,7 @@ mod lines;
 
 pub use axis::SvgPlotScale;
 pub use bars::{SvgBar, SvgBarPanel, SvgBarPlot};
-pub use lines::{SvgLinePlot, SvgPlotLine};
+pub use lines::{SvgLinePlot, SvgLineStyle, SvgPlotLine};
 
 use crate::output::markup::escaped;
 

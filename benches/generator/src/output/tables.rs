@@ -5,8 +5,8 @@ use chrono::DateTime;
 use crate::output::columns::{BenchResultsColumn, BenchResultsView, distinct};
 use crate::output::numbers::{figure, grouped};
 use crate::results::{
-    BenchComparison, BenchComparisonVerdict, BenchMedianAndRange, BenchRateSearch,
-    BenchRatioToBaseline, BenchRecordAccounting, BenchRunMeasurements, RecordedLatencies,
+    BenchComparison, BenchComparisonVerdict, BenchMedianAndRange, BenchRatioToBaseline,
+    BenchRecordAccounting, BenchRunMeasurements, RecordedLatencies,
 };
 
 /// A table whose first column names its rows.
@@ -59,7 +59,7 @@ impl From<String> for BenchReportCell {
 }
 
 /// What stands for a figure that a run does not have.
-const ABSENT: &str = "-";
+pub(super) const ABSENT: &str = "-";
 
 type BenchFigureOfRun = fn(&BenchRunMeasurements) -> Option<f64>;
 
@@ -97,6 +97,46 @@ const THROUGHPUT_ROWS: [(&str, BenchFigureOfRun); 8] = [
     ("measured time, s", |it| Some(it.seconds)),
 ];
 
+const BYTES_PER_RECORD_ROWS: [(&str, BenchFigureOfRun); 5] = [
+    ("keys and values", |it| {
+        it.bytes_per_record(it.produced.bytes)
+    }),
+    ("after compression", |it| {
+        it.bytes_per_record(it.transferred.batch_bytes)
+    }),
+    ("sent on the wire", |it| {
+        it.bytes_per_record(it.transferred.sent_bytes)
+    }),
+    ("received on the wire", |it| {
+        it.bytes_per_record(it.transferred.received_bytes)
+    }),
+    ("on disk, all replicas", |it| it.disk_bytes_per_record()),
+];
+
+const NETWORK_AND_DISK_ROWS: [(&str, BenchFigureOfRun); 7] = [
+    ("after compression, MB/s", |it| {
+        mb_per_second(it.transferred.batch_bytes as f64, it)
+    }),
+    ("sent on the wire, MB/s", |it| {
+        mb_per_second(it.transferred.sent_bytes as f64, it)
+    }),
+    ("received on the wire, MB/s", |it| {
+        mb_per_second(it.transferred.received_bytes as f64, it)
+    }),
+    ("on disk, MB/s", |it| {
+        mb_per_second(it.disk_bytes_per_record()? * it.produced.records as f64, it)
+    }),
+    ("on disk at the end, MB", |it| {
+        Some(it.disk?.bytes as f64 / 1e6)
+    }),
+    ("mean batch, records", |it| {
+        Some(it.produced.records as f64 / positive(it.transferred.batches as f64)?)
+    }),
+    ("mean batch, bytes", |it| {
+        Some(it.transferred.batch_bytes as f64 / positive(it.transferred.batches as f64)?)
+    }),
+];
+
 const RESOURCE_ROWS: [(&str, BenchFigureOfRun); 7] = [
     ("brokers, cores", |it| {
         Some(it.brokers?.cpu_seconds / positive(it.seconds)?)
@@ -106,7 +146,7 @@ const RESOURCE_ROWS: [(&str, BenchFigureOfRun); 7] = [
         it.broker_cpu_us_per_record()
     }),
     ("brokers, peak memory, MiB", |it| {
-        Some(it.brokers?.rss_peak_mib)
+        positive(it.brokers?.rss_peak_mib)
     }),
     ("generator, cores", |it| {
         Some(it.generator.cpu_seconds / positive(it.seconds)?)
@@ -123,6 +163,10 @@ pub(super) fn positive(value: f64) -> Option<f64> {
     (value > 0.0).then_some(value)
 }
 
+fn mb_per_second(bytes: f64, run: &BenchRunMeasurements) -> Option<f64> {
+    positive(bytes / 1e6 / positive(run.seconds)?)
+}
+
 impl BenchResultsView<'_> {
     /// The tables of comparisons and searches.
     pub(super) fn conclusion_tables(&self) -> Vec<BenchReportTable> {
@@ -134,8 +178,7 @@ impl BenchResultsView<'_> {
             };
             comparison_table(title, it)
         });
-        let searches = self.results.rate_searches.iter().map(search_table);
-        comparisons.chain(searches).collect()
+        comparisons.chain(self.search_tables()).collect()
     }
 
     /// The tables of the runs' figures. None is empty.
@@ -145,6 +188,8 @@ impl BenchResultsView<'_> {
             self.accounting(),
         ];
         tables.extend(LATENCY_KINDS.map(|kind| self.latencies(kind)));
+        tables.push(self.figures("Bytes per record", &BYTES_PER_RECORD_ROWS));
+        tables.push(self.figures("Network and disk", &NETWORK_AND_DISK_ROWS));
         tables.push(self.figures("CPU and memory", &RESOURCE_ROWS));
         tables.push(self.errors());
         tables.retain(|it| !it.rows.is_empty());
@@ -341,38 +386,6 @@ pub(super) fn verdict_words(verdict: BenchComparisonVerdict) -> (&'static str, B
             ("generator's limit", BenchVerdictKind::Doubtful)
         }
         BenchComparisonVerdict::TooFewRounds => ("too few rounds", BenchVerdictKind::Doubtful),
-    }
-}
-
-fn search_table(search: &BenchRateSearch) -> BenchReportTable {
-    let rows = search.steps.iter().map(|step| {
-        let verdict = Some(match &step.failure {
-            None => ("passed".to_owned(), BenchVerdictKind::Good),
-            Some(failure) => (failure.clone(), BenchVerdictKind::Neutral),
-        });
-        let p99 = BenchReportCell {
-            verdict,
-            ..figure(step.p99_ms).into()
-        };
-        BenchReportRow {
-            name: match step.intended_records_per_second {
-                Some(rate) => format!("{} records/s", figure(rate)),
-                None => "without a fixed rate".to_owned(),
-            },
-            cells: vec![figure(step.records_per_second).into(), p99],
-        }
-    });
-    let (target, limit) = (&search.target, search.p99_ms_max);
-    let conclusion = match search.highest_records_per_second.map(figure) {
-        Some(rate) => format!("The highest rate with p99 within {limit} ms: {rate} records/s."),
-        None => format!("No rate that was tried passed with p99 within {limit} ms."),
-    };
-    BenchReportTable {
-        title: format!("Rate search on {target}"),
-        header: vec!["records/s".to_owned(), "p99, ms".to_owned()],
-        rows: rows.collect(),
-        content: BenchTableContent::Numbers,
-        notes: vec![conclusion],
     }
 }
 

@@ -119,12 +119,14 @@ Comparison                  old                  new                 new ÷ old
             records_per_second: rate,
             p99_ms: rate / 1000.0,
             failure: failure.map(str::to_owned),
+            ..Default::default()
         };
         let search = BenchRateSearch {
             target: "a".to_owned(),
             p99_ms_max: 10.0,
             steps: vec![step(16_000.0, Some("too slow")), step(8000.0, None)],
             highest_records_per_second: Some(8000.0),
+            ..Default::default()
         };
         let results = BenchResults {
             rate_searches: vec![search],

@@ -28,6 +28,15 @@ pub struct BenchComparedTarget {
     pub is_steady: bool,
 }
 
+impl BenchComparedTarget {
+    /// A sentence for the report, unless the target was steady.
+    pub fn warning(&self) -> Option<String> {
+        let rounds = self.warm_up_rounds;
+        (!self.is_steady)
+            .then(|| format!("The figures were not steady after the warm-up (rounds: {rounds})."))
+    }
+}
+
 /// One figure of all targets.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct BenchComparedMetric {
@@ -82,12 +91,36 @@ pub enum BenchComparisonVerdict {
 pub struct BenchRateSearch {
     /// The name of the target.
     pub target: String,
+    /// The name of the workload. Files of earlier releases lack it, and `latency`.
+    pub workload: Option<String>,
+    /// The latency of the limit and of the steps.
+    pub latency: Option<RateSearchLatencyKind>,
     /// The limit.
     pub p99_ms_max: f64,
     /// The rates that were tried, in order.
     pub steps: Vec<BenchRateSearchStep>,
     /// The highest rate that passed; `None` if none did.
     pub highest_records_per_second: Option<f64>,
+}
+
+/// The latency that the limit of a search applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RateSearchLatencyKind {
+    /// Until the acknowledgement.
+    Publish,
+    /// Until a consumer at the tail has the record.
+    EndToEnd,
+}
+
+impl RateSearchLatencyKind {
+    /// Its name within a sentence.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Publish => "publish",
+            Self::EndToEnd => "end-to-end",
+        }
+    }
 }
 
 /// One rate that a search tried.
@@ -97,8 +130,12 @@ pub struct BenchRateSearchStep {
     pub intended_records_per_second: Option<f64>,
     /// The rate of acknowledged records.
     pub records_per_second: f64,
+    /// The median latency. Files of earlier releases lack it, and `p999_ms`.
+    pub p50_ms: Option<f64>,
     /// The 99th percentile that the limit applies to.
     pub p99_ms: f64,
+    /// The 99.9th percentile.
+    pub p999_ms: Option<f64>,
     /// Why the step did not pass, such as "p99 above the limit"; `None` if it passed.
     pub failure: Option<String>,
 }

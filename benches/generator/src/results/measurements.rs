@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::results::RecordedLatencies;
+use crate::results::{BenchDiskUsage, BenchTransferredBytes, RecordedLatencies};
 
 /// The measurements of one run. Totals and latencies are those of the measured phase, unless they
 /// say otherwise.
@@ -20,6 +20,11 @@ pub struct BenchRunMeasurements {
     pub produced: BenchRecordsAndBytes,
     /// The records that all groups at the tail received together.
     pub consumed: BenchRecordsAndBytes,
+    /// The bytes after compression and on the wire; all 0 in files of earlier releases.
+    #[serde(default)]
+    pub transferred: BenchTransferredBytes,
+    /// The size of the topics after all phases, if the run completed and the brokers reported it.
+    pub disk: Option<BenchDiskUsage>,
     /// For each record, the time until its acknowledgement. With a fixed rate it starts at the
     /// intended send time.
     pub publish_latency: RecordedLatencies,
@@ -33,8 +38,11 @@ pub struct BenchRunMeasurements {
     pub errors: Vec<BenchErrorCount>,
     /// How busy the load generator was.
     pub generator: BenchGeneratorLoad,
-    /// What the brokers used, if their process ids were given.
+    /// What the brokers used, if their process ids or endpoints were given.
     pub brokers: Option<BenchBrokerUsage>,
+    /// Sentences on why figures such as `disk` or `brokers` are missing or imprecise.
+    #[serde(default)]
+    pub measuring_problems: Vec<String>,
     /// The intervals of all phases, in order.
     pub intervals: Vec<BenchIntervalSample>,
 }
@@ -219,6 +227,6 @@ pub struct BenchGeneratorLoad {
 pub struct BenchBrokerUsage {
     /// User and system time.
     pub cpu_seconds: f64,
-    /// The maximum resident memory in MiB.
+    /// The maximum resident memory in MiB; 0 if it is not known.
     pub rss_peak_mib: f64,
 }

@@ -93,6 +93,7 @@ impl BenchRunMeasurements {
         if let Some(reason) = self.generator_limit() {
             warnings.push(format!("The load generator was the limit: {reason}."));
         }
+        warnings.extend_from_slice(&self.measuring_problems);
         warnings
     }
 }

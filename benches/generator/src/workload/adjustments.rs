@@ -38,6 +38,15 @@ pub struct BenchWorkloadAdjustments {
     pub set: Vec<String>,
 }
 
+/// A change for only one target of a comparison.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BenchTargetAssignment {
+    /// The option that errors name.
+    pub option: &'static str,
+    /// `KEY=VALUE`, as for `--set`.
+    pub text: String,
+}
+
 /// Settings, with a list of what options have changed in them.
 struct AdjustedWorkloadSettings {
     file: WorkloadFileSettings,
@@ -49,6 +58,7 @@ impl BenchWorkloadAdjustments {
         &self,
         name: &str,
         file: WorkloadFileSettings,
+        of_target: &[BenchTargetAssignment],
     ) -> Result<BenchWorkload, String> {
         let changes = Vec::new();
         let mut settings = AdjustedWorkloadSettings { file, changes };
@@ -76,13 +86,21 @@ impl BenchWorkloadAdjustments {
             settings.set_replicas(replicas)?;
         }
         for assignment in &self.set {
-            settings.assign(assignment)?;
+            settings.assign("--set", assignment)?;
+        }
+        let common_changes = std::mem::take(&mut settings.changes);
+        for assignment in of_target {
+            settings.assign(assignment.option, &assignment.text)?;
         }
         let mut workload = read_settings::workload(name, &settings.file)?;
-        if !settings.changes.is_empty() {
-            let changes = settings.changes.join("; ");
-            let note = format!("Options changed the workload: {changes}.");
-            workload.notes.push(note);
+        for (start, changes) in [
+            ("Options changed the workload:", common_changes),
+            ("This target has", settings.changes),
+        ] {
+            if !changes.is_empty() {
+                let note = format!("{start} {}.", changes.join("; "));
+                workload.notes.push(note);
+            }
         }
         Ok(workload)
     }
@@ -117,14 +135,14 @@ impl AdjustedWorkloadSettings {
         Ok(())
     }
 
-    fn assign(&mut self, assignment: &str) -> Result<(), String> {
+    fn assign(&mut self, option: &'static str, assignment: &str) -> Result<(), String> {
         let Some((key, value)) = assignment.split_once('=') else {
-            return Err(format!("--set {assignment}: write KEY=VALUE"));
+            return Err(format!("{option} {assignment}: write KEY=VALUE"));
         };
         match (key.trim(), value.trim()) {
             (key, "") if self.file.remove(key) => self.changes.push(format!("no {key}")),
-            (key, "") => return Err(format!("--set: the workload has no {key} to remove")),
-            (key, value) => self.set("--set", key, value)?,
+            (key, "") => return Err(format!("{option}: the workload has no {key} to remove")),
+            (key, value) => self.set(option, key, value)?,
         }
         Ok(())
     }

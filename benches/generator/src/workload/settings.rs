@@ -75,12 +75,14 @@ pub(super) const BACKSLASH_HINT: &str =
     r"write a path with backslashes in single quotes, as in 'data\values.txt'";
 
 /// The settings of a workload, in the order of its file.
+#[derive(Clone)]
 pub(super) struct WorkloadFileSettings {
     file: PathBuf,
     entries: Vec<WorkloadFileEntry>,
 }
 
 /// A key with its value.
+#[derive(Clone)]
 pub(super) struct WorkloadFileEntry {
     pub key: String,
     pub value: WorkloadFileValue,
@@ -99,7 +101,7 @@ pub(super) enum WorkloadFileValue {
     Other(&'static str),
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum WorkloadEntryOrigin {
     Line(usize),
     Option(&'static str),

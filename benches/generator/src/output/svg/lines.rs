@@ -20,12 +20,25 @@ pub struct SvgLinePlot {
     pub x_axis: SvgPlotScale,
     /// The scale of y.
     pub y_axis: SvgPlotScale,
+    /// How the lines are drawn.
+    pub style: SvgLineStyle,
+    /// A value of y that is marked as a limit.
+    pub y_limit: Option<f64>,
     /// The lines. Their colours follow from their order, and one without points is not listed.
     pub lines: Vec<SvgPlotLine>,
 }
 
+/// How the lines of a plot are drawn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SvgLineStyle {
+    /// For many points.
+    Plain,
+    /// Each point is marked, since nothing was measured between them.
+    WithMarkers,
+}
+
 /// One line of a plot.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct SvgPlotLine {
     /// Its name in the legend.
     pub label: String,
@@ -99,7 +112,7 @@ impl SvgLinePlot {
         };
         let all = self.lines.iter().flat_map(|line| &line.points);
         let x_axis = SvgPlotAxis::exactly(self.x_axis, all.clone().map(|it| it.0));
-        let y_axis = SvgPlotAxis::around(self.y_axis, all.map(|it| it.1));
+        let y_axis = SvgPlotAxis::around(self.y_axis, all.map(|it| it.1).chain(self.y_limit));
         let mut markup = self.axes(&area, &x_axis, &y_axis);
         let mut points = Vec::new();
         for (index, line) in self.drawn_lines() {
@@ -119,6 +132,11 @@ impl SvgLinePlot {
             }
             let lone = if placed.len() == 1 { " lone" } else { "" };
             markup += &path(&format!("line {}{lone}", series_classes(index)), &steps);
+            if self.style == SvgLineStyle::WithMarkers {
+                let steps =
+                    String::from_iter(placed.iter().map(|(x, y, ..)| format!("M{x} {y}h0")));
+                markup += &path(&format!("markers {}", series_classes(index)), &steps);
+            }
             points.push(placed);
         }
         SvgLineDrawing { markup, points }
@@ -149,6 +167,13 @@ impl SvgLinePlot {
             markup += &text("middle", (x, bottom + 18.0), &label);
         }
         markup += &path("grid", &grid);
+        if let Some(limit) = self.y_limit
+            && let Some(y) = y_axis.share(limit).map(|share| area.y(share))
+        {
+            markup += &path("limit", &format!("M{left} {y}H{right}"));
+            let label = format!("limit {limit} {}", self.y_label);
+            markup += &text("start", (left + 6.0, y - 5.0), &label);
+        }
         markup += &text("start", (12.0, top - 16.0), &self.y_label);
         markup + &text("middle", (area.x(0.5), bottom + 36.0), &self.x_label)
     }
@@ -177,6 +202,8 @@ mod tests {
             y_label: "ms".to_owned(),
             x_axis: SvgPlotScale::Linear,
             y_axis: SvgPlotScale::Logarithmic,
+            style: SvgLineStyle::Plain,
+            y_limit: None,
             lines: vec![SvgPlotLine {
                 label: "a\u{0}\"".to_owned(),
                 points: vec![(0.0, 1.0), (1.0, 10.0), (2.0, 0.0), (4.0, 100.0)],
