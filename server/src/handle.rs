@@ -5,6 +5,7 @@
 #![deny(unused_variables)]
 
 mod apis;
+pub(crate) mod audit;
 pub(crate) mod authorized_operations;
 mod change_chunks;
 mod cluster;

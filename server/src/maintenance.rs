@@ -1,6 +1,7 @@
 //! Periodic work on all logs: retention, compaction, reserved space, checkpoints, expiry of producers, failed and vanished
-//! log directories; and the expiry of delegation tokens.
+//! log directories; the expiry of delegation tokens; and the counts of the audit log.
 
+pub(crate) mod audit_minutes;
 pub(crate) mod busy_logs;
 pub(crate) mod checkpoints;
 pub(crate) mod cleaner;

@@ -39,9 +39,9 @@ use broker::transport::reload_stores;
 use cluster::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use cluster::metadata::store::MetadataStore;
 use config::ServerConfig;
-use node::SharedNodeState;
 use node::state::kraft_status::KraftBrokerStatus;
 use node::state::remote_logs::RemoteLogs;
+use node::{SharedNodeState, audit};
 use ring::event::{First, first_of};
 use ring::signal::TerminationSignal;
 use status::BrokerLifecycleState;
@@ -49,7 +49,7 @@ use zk_mode::join_cluster::{JoinClusterError, OwnZkSessionAndRegistration};
 use zk_mode::migration;
 
 use crate::maintenance::{
-    checkpoints, cleaner, directory_presence, full_disks, set_aside, verify_segments,
+    audit_minutes, checkpoints, cleaner, directory_presence, full_disks, set_aside, verify_segments,
 };
 use crate::monitor::NodeHealthAndMetricsSource;
 use crate::reconfigure_listeners;
@@ -79,7 +79,12 @@ pub fn serve(
     credentials: &BootstrapScramCredentials,
     monitor: &Arc<NodeHealthAndMetricsSource>,
 ) -> Result<(), BrokerStartOrRunError> {
+    if let Some(settings) = &config.audit {
+        let file = settings.file.clone();
+        audit::start(settings).map_err(|source| BrokerStartOrRunError::Audit { file, source })?;
+    }
     let ended = start_and_run(config, credentials, monitor);
+    audit::stop();
     monitor.set_state(BrokerLifecycleState::NotRunning);
     ended
 }
@@ -146,6 +151,7 @@ async fn run_node(
     monitor: &NodeHealthAndMetricsSource,
 ) -> Result<(), BrokerStartOrRunError> {
     let id = shard.node.broker_id.0;
+    ring::spawn(audit_minutes::collect_forever(shard.clone()));
     checkpoints::start(shard);
     cleaner::start(shard);
     directory_presence::start(shard);

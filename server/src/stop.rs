@@ -28,6 +28,7 @@ use status::BrokerLifecycleState;
 
 use crate::coordination;
 use crate::log_dir_moves::LogDirMoves;
+use crate::maintenance::audit_minutes;
 use crate::monitor::NodeHealthAndMetricsSource;
 use pause_appends::PauseAppendsShardRequest;
 
@@ -166,6 +167,7 @@ pub async fn stop_node(
     }
     monitor.set_state(BrokerLifecycleState::ShuttingDown);
     shard.broadcast(|| DrainConnectionsShardRequest).await;
+    audit_minutes::collect(shard).await;
     let mut stopped_logs = CloseLogsResult::default();
     for of_shard in shard.broadcast(|| CloseLogsShardRequest).await {
         stopped_logs.checkpoints.extend(of_shard.checkpoints);

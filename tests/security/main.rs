@@ -1,6 +1,7 @@
-//! TLS, SASL, ACLs and quotas, with real clients and with stores that keytool and OpenSSL write.
+//! TLS, SASL, ACLs, quotas and the audit log, with real clients and with stores that keytool and OpenSSL write.
 
 mod acls;
+mod audit;
 mod authorization;
 mod certificates;
 mod clients;

@@ -111,6 +111,7 @@ fn bans() -> Vec<Ban> {
             allowed_in_tests: true,
             // Calls may block before the shards run, on the control and helper threads and in a scrape.
             except: &[
+                "server/node/src/audit/files.rs",
                 "server/node/src/directories/vanished_directories.rs",
                 "server/zookeeper/src/security.rs",
                 "server/config/src/file.rs",

@@ -28,7 +28,7 @@ const COMPARISONS: [(&str, &str, &str); 6] = [
     ),
     (
         "server/node/src/delegation_tokens.rs",
-        "find_by_hmac",
+        "id_of_hmac",
         "signer.verify(",
     ),
 ];

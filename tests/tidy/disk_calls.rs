@@ -45,6 +45,9 @@ const EXCEPT: &[(&str, &str)] = &[
     ),
     // Identifies the kernel's boot and a directory, once at start.
     ("server/node/src/entropy.rs", "fs::"),
+    // The audit log is in no log directory, and has a thread of its own.
+    ("server/node/src/audit/files.rs", "fs::"),
+    ("server/node/src/audit/files.rs", "File::options("),
     // Reads /proc/self, on the thread of a scrape.
     ("server/src/monitor/process_samples.rs", "fs::"),
 ];

@@ -245,6 +245,7 @@ const SERVER_PARTS: &[(&str, &[&str])] = &[
         &[
             "clock",
             "entropy",
+            "audit",
             "metrics",
             "delegation_tokens",
             "directories",
@@ -260,6 +261,7 @@ const SERVER_PARTS: &[(&str, &[&str])] = &[
             "request",
             "transport",
             "authorizer",
+            "audit",
             "shard_requests",
             "outbound",
             "peers",

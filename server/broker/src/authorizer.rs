@@ -83,12 +83,21 @@ impl RequestAuthorizer {
 
     /// The rights that the client of `request` has now.
     pub fn new(shard: &Shard, request: &ApiRequest) -> RequestAuthorizer {
+        RequestAuthorizer::of_client(shard, &request.principal, request.peer.ip(), request.api)
+    }
+
+    pub(crate) fn of_client(
+        shard: &Shard,
+        principal: &KafkaPrincipal,
+        address: IpAddr,
+        api: ApiKey,
+    ) -> RequestAuthorizer {
         RequestAuthorizer(shard.config.authorizer.as_ref().map(|settings| {
-            let is_super_user = settings.is_super_user(&request.principal);
+            let is_super_user = settings.is_super_user(principal);
             AuthorizationContext {
-                principal: request.principal.clone(),
-                address: request.peer.ip(),
-                api: request.api,
+                principal: principal.clone(),
+                address,
+                api,
                 kind: settings.kind,
                 default_result: settings.default_result,
                 acls: (!is_super_user).then(|| shard.acl_cache.of(&shard.acls())),

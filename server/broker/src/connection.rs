@@ -41,6 +41,7 @@ use ring::event::{First, LocalNotify, first_of, oneshot};
 use ring::net::{Piece, TcpStream};
 use security::principal::KafkaPrincipal;
 
+use crate::audit::Login;
 use crate::connection::authentication::{SaslAuthenticator, Verdict};
 use crate::connection::dispatch::{Admission, Dispatcher};
 use crate::connection::memory::Grant;
@@ -262,7 +263,7 @@ impl ClientConnection {
                 self.partial.set(self.transport.has_partial_frame(&reader));
                 SaslState {
                     authentication: moved.authentication,
-                    pending: None,
+                    ..SaslState::default()
                 }
             }
             None => self.secure(shard).await?,
@@ -274,6 +275,7 @@ impl ClientConnection {
                 && self.may_move(shard)
                 && let Some(to) = affinity.next_shard(shard, first)
             {
+                sasl.record_login(shard, first);
                 let state = ReaderState {
                     requests: frames,
                     reader,
@@ -340,6 +342,7 @@ impl ClientConnection {
 
     /// Passes a frame to SASL, if the listener has it. Returns whether it is a request to serve.
     async fn authenticate(&self, shard: &Shard, sasl: &mut SaslState<'_>, frame: &[u8]) -> bool {
+        sasl.record_login(shard, frame);
         let Some(authentication) = &mut sasl.authentication else {
             return true;
         };
@@ -348,6 +351,8 @@ impl ClientConnection {
             Verdict::Serve => return true,
             Verdict::Handled => {}
             Verdict::Authenticated(principal) => {
+                let mechanism = authentication.mechanism();
+                sasl.unrecorded = Login::new(&principal, mechanism, self.peer, self.listener);
                 self.principal.replace(principal);
                 sasl.pending = None;
             }

@@ -58,6 +58,7 @@ pub static API: ApiRow = ApiRow {
     order: RequestOrdering::ReadsLogs,
     weight: Weight::Elements(|decoder, version| _ = FetchRequest::decode(decoder, version)),
     forwarding: Forwarding::Never,
+    audit: None,
 };
 
 /// What one shard has of fetches: the sessions of its connections, and its parts of all sessions. The keys are the numbers

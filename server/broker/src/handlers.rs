@@ -16,6 +16,7 @@ use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use protocol::wire::WireDecoder;
 use security::principal::KafkaPrincipal;
 
+use crate::audit::{self, AuditRule};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard::services::PerShardService;
@@ -93,6 +94,8 @@ pub struct ApiRow {
     /// How its memory is estimated.
     pub weight: Weight,
     pub forwarding: Forwarding,
+    /// How its changes are recorded.
+    pub audit: Option<&'static dyn AuditRule>,
 }
 
 /// The parts of the data path that serve requests in one pass over lists.
@@ -137,12 +140,24 @@ pub enum RequestOrdering {
 impl ApiRow {
     /// Starts serving a request, here or at the KRaft controller.
     pub fn start(&self, shard: Rc<Shard>, request: ApiRequest) -> RunningRequestHandler {
+        match self.audit.and_then(|it| it.begin(&shard, &request, None)) {
+            None => self.serve(shard, request),
+            recorder => Box::pin(audit::recorded(self.serve(shard, request), recorder)),
+        }
+    }
+
+    fn serve(&self, shard: Rc<Shard>, request: ApiRequest) -> RunningRequestHandler {
         if let Forwarding::Whole(error_response) = self.forwarding
             && let Some(status) = shard.node.kraft_control().cloned()
         {
             return of(&shard).forward(shard, status, request, error_response);
         }
         (self.handler)(shard, request)
+    }
+
+    pub fn audited(mut self, rule: &'static dyn AuditRule) -> Self {
+        self.audit = Some(rule);
+        self
     }
 
     pub fn forwarded(mut self, error_response: ErrorResponseFn) -> Self {

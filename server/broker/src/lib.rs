@@ -14,6 +14,7 @@
     reason = "items are public only for the other crates of the server"
 )]
 
+pub mod audit;
 pub mod authorizer;
 pub mod connection;
 pub mod fetch;

@@ -3,7 +3,7 @@
 pub mod assign_directories;
 pub mod bootstrap_credentials;
 pub mod change;
-mod change_logging;
+pub mod change_logging;
 pub mod committed_image_feed;
 mod cordons;
 pub(crate) mod install_image;

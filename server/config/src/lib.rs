@@ -20,6 +20,7 @@
     reason = "fields have the names of the keys that `keys` describes"
 )]
 
+pub mod audit;
 pub mod authorizer;
 mod cluster_id;
 mod combine_sources;
@@ -124,6 +125,8 @@ pub struct ServerConfig {
     pub password_codec: Option<Arc<stored_passwords::DynamicConfigPasswordCodec>>,
     /// `None` without `delegation.token.secret.key`.
     pub delegation_tokens: Option<delegation_tokens::DelegationTokenSettings>,
+    /// `None` without `chiplog.audit.log.file`.
+    pub audit: Option<audit::AuditSettings>,
     /// `chiplog.cluster.id`, for the new log directories of a standalone node.
     pub cluster_id: Option<String>,
     pub rack: Option<String>,

@@ -11,6 +11,7 @@ use protocol::config_key::{ConfigValue, InvalidConfig};
 use protocol::ids::{BrokerId, Uuid};
 use security::properties_file::ConfigKeySourceLocations;
 
+use super::audit::AuditSettings;
 use super::connections::ConnectionLimitSettings;
 use super::coordinators::{self, ConsumerGroupAndOffsetSettings, TransactionSettings};
 use super::delegation_tokens::DelegationTokenSettings;
@@ -403,6 +404,7 @@ fn build(
         kraft: None,
         password_codec: DynamicConfigPasswordCodec::of(v),
         delegation_tokens: DelegationTokenSettings::of(v),
+        audit: AuditSettings::of(v, &log_dirs)?,
         cluster_id: cluster_id::configured(v)?,
         rack: v.text("broker.rack"),
         authorizer: AuthorizerSettings::of(v)?,

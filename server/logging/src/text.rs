@@ -1,7 +1,7 @@
 //! Text from clients in log lines: it is short, and cannot end a line or control a terminal.
 
 use std::borrow::Cow;
-use std::fmt;
+use std::fmt::{self, Write as _};
 
 /// Ids may have 32 KiB.
 const QUOTED_BYTES_MAX: usize = 300;
@@ -33,6 +33,24 @@ pub fn one_line(text: &str) -> Cow<'_, str> {
         }
     }
     Cow::Owned(line)
+}
+
+/// JSON needs escapes only for the controls of ASCII. Others act on a terminal too.
+pub fn json_for_terminals(line: String) -> String {
+    if one_line(&line).len() == line.len() {
+        return line;
+    }
+    let mut escaped = String::new();
+    for letter in line.chars() {
+        if one_line(letter.encode_utf8(&mut [0; 4])).len() == letter.len_utf8() {
+            escaped.push(letter);
+        } else {
+            for unit in letter.encode_utf16(&mut [0; 2]) {
+                let _ = write!(escaped, "\\u{unit:04x}"); // A string takes every write.
+            }
+        }
+    }
+    escaped
 }
 
 #[cfg(test)]

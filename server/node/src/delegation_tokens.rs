@@ -51,12 +51,17 @@ pub async fn find_by_hmac(
     image: Arc<MetadataImage>,
     hmac: &[u8],
 ) -> Option<String> {
-    let hmac = <[u8; 64]>::try_from(hmac).ok()?;
-    let signer = settings.signer.clone();
-    let find = move || {
-        let mut ids = image.delegation_tokens().map(|token| &token.token_id);
-        let found = ids.find(|id| signer.verify(id, &hmac));
-        found.map(|id| id.to_string())
-    };
-    ring::compute(find).await
+    let (settings, hmac) = (settings.clone(), <[u8; 64]>::try_from(hmac).ok()?);
+    ring::compute(move || id_of_hmac(&settings, &image, &hmac)).await
+}
+
+/// The same on a helper thread.
+pub fn id_of_hmac(
+    settings: &DelegationTokenSettings,
+    image: &MetadataImage,
+    hmac: &[u8],
+) -> Option<String> {
+    let mut ids = image.delegation_tokens().map(|token| &token.token_id);
+    let found = ids.find(|id| settings.signer.verify(id, hmac));
+    found.map(|id| id.to_string())
 }

@@ -1,4 +1,4 @@
-//! What all threads of a node share (`state`), its log directories, and the counters of metrics and quotas.
+//! What all threads of a node share (`state`), its log directories, the counters of metrics and quotas, and the audit log.
 //!
 //! Must not know shards, connections or partitions' logs at work: the crate `broker` has those.
 
@@ -7,6 +7,7 @@
     reason = "items are public only for the other crates of the server"
 )]
 
+pub mod audit;
 pub mod clock;
 pub mod delegation_tokens;
 pub mod directories;

@@ -11,6 +11,7 @@
 //!   if it leaves that unused.
 //!
 //! A row with `forwarded` is served by the KRaft controller if the broker has one (`forward`).
+//! A row with `audited` names the rule by which its changes are logged with their author (`audit`).
 
 use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use broker::handlers::{ApiRow, Forwarding, RequestOrdering, Weight};
@@ -29,7 +30,8 @@ use protocol::messages::metadata::in_frame::MetadataRequest;
 use protocol::messages::offset_for_leader_epoch::in_frame::OffsetForLeaderEpochRequest;
 
 use crate::handle::{
-    cluster, configs, error_responses, groups, records, security, share, topics, transactions,
+    audit, cluster, configs, error_responses, groups, records, security, share, topics,
+    transactions,
 };
 
 /// Wraps a handler in the access of its row.
@@ -67,6 +69,7 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
                 order: RequestOrdering::$order,
                 weight: weight!($($in_frame)?),
                 forwarding: Forwarding::Never,
+                audit: None,
             }
         };
     }
@@ -94,7 +97,8 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             ChangesLogs,
             Resources,
             DeleteRecordsRequest
-        ),
+        )
+        .audited(&audit::records::DELETE),
         ApiKey::OffsetForLeaderEpoch => api!(
             records::offset_for_leader_epoch::handle,
             ReadsLogs,
@@ -125,6 +129,7 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             Resources,
             CreateTopicsRequest
         )
+        .audited(&audit::topics::CREATE)
         .forwarded(error_responses::create_topics),
         ApiKey::DeleteTopics => api!(
             topics::delete_topics::handle,
@@ -132,6 +137,7 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             Resources,
             DeleteTopicsRequest
         )
+        .audited(&audit::topics::DELETE)
         .forwarded(error_responses::delete_topics),
         ApiKey::CreatePartitions => api!(
             topics::create_partitions::handle,
@@ -139,6 +145,7 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             Resources,
             CreatePartitionsRequest
         )
+        .audited(&audit::topics::GROW)
         .forwarded(error_responses::create_partitions),
         ApiKey::DescribeTopicPartitions => {
             api!(topics::describe_topic_partitions::handle, Reads, Resources)
@@ -150,6 +157,7 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             Resources,
             AlterConfigsRequest
         )
+        .audited(&audit::settings::REPLACE)
         .forwarded_by_handler(),
         ApiKey::IncrementalAlterConfigs => api!(
             configs::alter_configs::incremental_alter_configs,
@@ -157,6 +165,7 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             Resources,
             IncrementalAlterConfigsRequest
         )
+        .audited(&audit::settings::CHANGE)
         .forwarded_by_handler(),
         ApiKey::DescribeConfigs => api!(
             configs::describe_configs::handle,
@@ -174,6 +183,7 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             Changes,
             Cluster(AlterConfigs, alter_client_quotas)
         )
+        .audited(&audit::settings::QUOTAS)
         .forwarded(error_responses::alter_client_quotas),
         ApiKey::DescribeUserScramCredentials => {
             api!(
@@ -187,6 +197,7 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             Changes,
             Cluster(Alter, alter_user_scram_credentials)
         )
+        .audited(&audit::security::USERS)
         .forwarded(error_responses::alter_user_scram_credentials),
         ApiKey::ListClientMetricsResources => {
             api!(
@@ -196,7 +207,8 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             )
         }
         // Groups.
-        ApiKey::OffsetCommit => api!(groups::offset_commit::handle, Changes, Resources),
+        ApiKey::OffsetCommit => api!(groups::offset_commit::handle, Changes, Resources)
+            .audited(&audit::groups::SET_OFFSETS),
         ApiKey::OffsetFetch => api!(groups::offset_fetch::handle, Reads, Resources),
         ApiKey::JoinGroup => api!(groups::join_group::handle, Free, Resources),
         ApiKey::Heartbeat => api!(groups::heartbeat::handle, Free, Resources),
@@ -204,8 +216,11 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
         ApiKey::SyncGroup => api!(groups::sync_group::handle, Free, Resources),
         ApiKey::DescribeGroups => api!(groups::describe_groups::handle, Reads, Resources),
         ApiKey::ListGroups => api!(groups::list_groups::handle, Reads, Resources),
-        ApiKey::DeleteGroups => api!(groups::delete_groups::handle, Changes, Resources),
-        ApiKey::OffsetDelete => api!(groups::offset_delete::handle, Changes, Resources),
+        ApiKey::DeleteGroups => {
+            api!(groups::delete_groups::handle, Changes, Resources).audited(&audit::groups::DELETE)
+        }
+        ApiKey::OffsetDelete => api!(groups::offset_delete::handle, Changes, Resources)
+            .audited(&audit::groups::DELETE_OFFSETS),
         ApiKey::ConsumerGroupHeartbeat => {
             api!(groups::consumer_group::heartbeat, Changes, Resources)
         }
@@ -219,9 +234,11 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
         }
         ApiKey::AlterShareGroupOffsets => {
             api!(groups::change_share_offsets::alter, Changes, Resources)
+                .audited(&audit::groups::SET_SHARE_OFFSETS)
         }
         ApiKey::DeleteShareGroupOffsets => {
             api!(groups::change_share_offsets::delete, Changes, Resources)
+                .audited(&audit::groups::DELETE_SHARE_OFFSETS)
         }
         ApiKey::StreamsGroupHeartbeat => api!(groups::streams_group::heartbeat, Changes, Resources),
         ApiKey::StreamsGroupDescribe => api!(groups::streams_group::describe, Reads, Resources),
@@ -238,7 +255,8 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
         ApiKey::TxnOffsetCommit => {
             api!(transactions::txn_offset_commit::handle, Changes, Resources)
         }
-        ApiKey::InitProducerId => api!(transactions::init_producer_id::handle, Changes, Resources),
+        ApiKey::InitProducerId => api!(transactions::init_producer_id::handle, Changes, Resources)
+            .audited(&audit::records::PRODUCER_ID),
         ApiKey::AddPartitionsToTxn => api!(
             transactions::add_partitions_to_txn::handle,
             Changes,
@@ -247,12 +265,14 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
         ApiKey::AddOffsetsToTxn => {
             api!(transactions::add_offsets_to_txn::handle, Changes, Resources)
         }
-        ApiKey::EndTxn => api!(transactions::end_txn::handle, Changes, Resources),
+        ApiKey::EndTxn => api!(transactions::end_txn::handle, Changes, Resources)
+            .audited(&audit::records::NEXT_PRODUCER_ID),
         ApiKey::WriteTxnMarkers => api!(
             transactions::write_txn_markers::handle,
             ChangesLogs,
             Resources
-        ),
+        )
+        .audited(&audit::records::MARKERS),
         ApiKey::DescribeTransactions => api!(
             transactions::describe_transactions::handle,
             Reads,
@@ -265,7 +285,8 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             cluster::alter_replica_log_dirs::handle,
             Changes,
             Cluster(Alter, alter_replica_log_dirs)
-        ),
+        )
+        .audited(&audit::cluster::MOVE),
         ApiKey::DescribeLogDirs => api!(
             cluster::describe_log_dirs::handle,
             ReadsLogs,
@@ -276,12 +297,14 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             Changes,
             Cluster(Alter, elect_leaders)
         )
+        .audited(&audit::cluster::ELECT)
         .forwarded(error_responses::elect_leaders),
         ApiKey::AlterPartitionReassignments => api!(
             cluster::partition_reassignments::alter,
             Changes,
             Cluster(Alter, alter_partition_reassignments)
         )
+        .audited(&audit::cluster::REASSIGN)
         .forwarded(error_responses::alter_partition_reassignments),
         ApiKey::ListPartitionReassignments => api!(
             cluster::partition_reassignments::list,
@@ -300,6 +323,7 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             Changes,
             Cluster(Alter, update_features)
         )
+        .audited(&audit::cluster::FEATURES)
         .forwarded(error_responses::update_features),
         ApiKey::DescribeCluster => api!(cluster::describe_cluster::handle, Reads, Resources),
         ApiKey::UnregisterBroker => api!(
@@ -307,24 +331,28 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             Changes,
             Cluster(Alter, unregister_broker)
         )
+        .audited(&audit::cluster::UNREGISTER_BROKER)
         .forwarded(error_responses::unregister_broker),
         ApiKey::UnregisterController => api!(
             cluster::unregister_controller::handle,
             Changes,
             Cluster(Alter, unregister_controller)
         )
+        .audited(&audit::cluster::UNREGISTER_CONTROLLER)
         .forwarded(error_responses::unregister_controller),
         ApiKey::AddRaftVoter => api!(
             cluster::raft_voters::add_raft_voter,
             Changes,
             Cluster(Alter, add_raft_voter)
         )
+        .audited(&audit::cluster::ADD_VOTER)
         .forwarded(error_responses::add_raft_voter),
         ApiKey::RemoveRaftVoter => api!(
             cluster::raft_voters::remove_raft_voter,
             Changes,
             Cluster(Alter, remove_raft_voter)
         )
+        .audited(&audit::cluster::REMOVE_VOTER)
         .forwarded(error_responses::remove_raft_voter),
         // The controller's requests to brokers in ZooKeeper mode. They wait for each other.
         ApiKey::LeaderAndIsr => api!(
@@ -379,21 +407,29 @@ pub fn api(key: ApiKey) -> Option<ApiRow> {
             Changes,
             Cluster(Alter, create_acls)
         )
+        .audited(&audit::security::CREATE_ACLS)
         .forwarded(error_responses::create_acls),
         ApiKey::DeleteAcls => api!(
             security::acls::delete_acls,
             Changes,
             Cluster(Alter, delete_acls)
         )
+        .audited(&audit::security::DELETE_ACLS)
         .forwarded(error_responses::delete_acls),
         ApiKey::CreateDelegationToken => {
-            api!(security::delegation_tokens::create, Changes, Resources).forwarded_by_handler()
+            api!(security::delegation_tokens::create, Changes, Resources)
+                .audited(&audit::security::CREATE_TOKEN)
+                .forwarded_by_handler()
         }
         ApiKey::RenewDelegationToken => {
-            api!(security::delegation_tokens::renew, Changes, Resources).forwarded_by_handler()
+            api!(security::delegation_tokens::renew, Changes, Resources)
+                .audited(&audit::security::RENEW_TOKEN)
+                .forwarded_by_handler()
         }
         ApiKey::ExpireDelegationToken => {
-            api!(security::delegation_tokens::expire, Changes, Resources).forwarded_by_handler()
+            api!(security::delegation_tokens::expire, Changes, Resources)
+                .audited(&audit::security::EXPIRE_TOKEN)
+                .forwarded_by_handler()
         }
         ApiKey::DescribeDelegationToken => {
             api!(security::delegation_tokens::describe, Reads, Resources)

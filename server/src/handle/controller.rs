@@ -15,7 +15,7 @@ use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use security::principal::KafkaPrincipal;
 
-use super::apis::authorized;
+use super::apis::{self, authorized};
 use super::enabled_apis::is_forwarded;
 use super::error_responses;
 
@@ -29,6 +29,7 @@ pub fn own_api(key: ApiKey) -> Option<ApiRow> {
                 order: RequestOrdering::Free,
                 weight: Weight::Bytes,
                 forwarding: Forwarding::Never,
+                audit: apis::api(key).and_then(|row| row.audit),
             }
         };
     }

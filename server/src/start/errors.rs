@@ -60,6 +60,14 @@ pub enum BrokerStartOrRunError {
     /// The broker cannot join its KRaft cluster, or cannot stay in it.
     #[error("{0}")]
     Kraft(String),
+    /// The file of the audit log cannot be used.
+    #[error("chiplog.audit.log.file={}: {source}", .file.display())]
+    Audit {
+        /// The value of the setting.
+        file: std::path::PathBuf,
+        /// Why it cannot be opened.
+        source: std::io::Error,
+    },
     /// Signals or threads are not available.
     #[error("{what}: {source}")]
     System {

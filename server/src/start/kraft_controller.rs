@@ -39,7 +39,7 @@ use status::BrokerLifecycleState;
 
 use super::kraft_broker::{KraftThreadHandles, close_directories, new_status};
 use super::{BrokerStartOrRunError, shard_service_list, shard_threads};
-use crate::maintenance::{directory_presence, full_disks, token_expiry};
+use crate::maintenance::{audit_minutes, directory_presence, full_disks, token_expiry};
 use crate::monitor::NodeHealthAndMetricsSource;
 
 /// What the thread `controller` begins with.
@@ -242,6 +242,7 @@ async fn run_shard(args: KraftControllerThreadArgs) {
     let outbox = ShardOutbox::new(METADATA_SHARD, vec![sender]);
     let shard: Rc<Shard> = Shard::new(METADATA_SHARD, node, outbox, image, services, &[]);
     ring::spawn(registry::close_forever(shard.clone()));
+    ring::spawn(audit_minutes::collect_forever(shard.clone()));
     ring::spawn(token_expiry::remove_tokens_forever(shard.clone()));
     ring::spawn(reload_stores::reload_forever(shard.clone()));
     if !args.settings.is_combined {

@@ -1,8 +1,8 @@
 //! A log line as a JSON object: `time`, `level`, `logger`, `message`, and the event's other values in `fields`.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 
-use logging::text::one_line;
+use logging::text::json_for_terminals;
 use serde_json::{Map, Value};
 use tracing::Event;
 use tracing::field::{Field, Visit};
@@ -30,25 +30,7 @@ pub fn line(event: &Event<'_>, logger: &str, repeats: &str) -> String {
         line.push_str(&format!(r#","fields":{}"#, Value::Object(fields.0)));
     }
     line.push('}');
-    escape_for_terminals(line)
-}
-
-/// JSON needs escapes only for the controls of ASCII. Others act on a terminal too.
-fn escape_for_terminals(line: String) -> String {
-    if one_line(&line).len() == line.len() {
-        return line;
-    }
-    let mut escaped = String::new();
-    for letter in line.chars() {
-        if one_line(letter.encode_utf8(&mut [0; 4])).len() == letter.len_utf8() {
-            escaped.push(letter);
-        } else {
-            for unit in letter.encode_utf16(&mut [0; 2]) {
-                let _ = write!(escaped, "\\u{unit:04x}"); // A string takes every write.
-            }
-        }
-    }
-    escaped
+    json_for_terminals(line)
 }
 
 /// The text that a value in Rust's quotes stands for. JSON has quotes of its own, and a reader searches for the text.
@@ -144,7 +126,7 @@ mod tests {
     #[test]
     fn controls_are_escaped_and_keep_their_meaning() {
         let text = "a\n\u{1b}[2J\u{7f}\u{9b}\u{2028}\u{202e}ä\"";
-        let line = escape_for_terminals(Value::from(text).to_string());
+        let line = json_for_terminals(Value::from(text).to_string());
         assert_eq!(line, r#""a\n\u001b[2J\u007f\u009b\u2028\u202eä\"""#);
         assert_eq!(serde_json::from_str::<String>(&line).unwrap(), text);
     }

@@ -10,6 +10,7 @@ use controller::acls::{
 };
 use logging::levels::AUTHORIZER;
 use logging::rate_limit::LineLimit;
+use node::audit::{self, Activity, Client, Event, Outcome, Resource};
 use tracing::Level;
 
 use super::AuthorizationContext;
@@ -50,6 +51,9 @@ pub(super) fn log(context: &AuthorizationContext, action: &AuditedCheck<'_>, aud
     let line = AuditLine { context, action };
     match (action.is_allowed, audited) {
         (false, Audited::Both) => {
+            if audit::is_on() {
+                record_denial(context, action);
+            }
             if tracing::enabled!(target: AUTHORIZER, Level::INFO)
                 && let Some(more) = DENIALS.due(context.principal.as_str())
             {
@@ -63,6 +67,34 @@ pub(super) fn log(context: &AuthorizationContext, action: &AuditedCheck<'_>, aud
             tracing::trace!(target: AUTHORIZER, "{line}");
         }
     }
+}
+
+fn record_denial(context: &AuthorizationContext, action: &AuditedCheck<'_>) {
+    let (user, api) = (context.principal.as_str(), context.api.spec().name);
+    let (operation, kind) = (action.operation, action.resource_type.name());
+    let activity = match operation {
+        AclOperation::Create
+        | AclOperation::Write
+        | AclOperation::IdempotentWrite
+        | AclOperation::CreateTokens => Activity::Create,
+        AclOperation::Read
+        | AclOperation::Describe
+        | AclOperation::DescribeConfigs
+        | AclOperation::DescribeTokens => Activity::Read,
+        AclOperation::Delete => Activity::Delete,
+        AclOperation::All
+        | AclOperation::Alter
+        | AclOperation::AlterConfigs
+        | AclOperation::ClusterAction => Activity::Update,
+    };
+    let key = (user, context.address, api, operation, kind, action.name);
+    audit::minute::record_refusal(key, || Event {
+        client: Some(Client::new(user, (context.address, 0).into(), None).into()),
+        operation: api,
+        resource: Some(Resource::new(kind, action.name)),
+        outcome: Outcome::Failure("DENIED"),
+        ..Event::new(activity, "denied by the ACLs").with_details(operation.name())
+    });
 }
 
 /// Logs the search for a topic that the client may write to, as `AclAuthorizer` does.

@@ -23,6 +23,7 @@ use security::sasl::{
 };
 
 use self::stale_login::StaleLogin;
+use crate::audit;
 use crate::connection::ClientConnection;
 use crate::handlers;
 use crate::request::EncodedResponse;
@@ -135,6 +136,11 @@ impl SaslAuthenticator {
         self.session.is_open()
     }
 
+    /// The mechanism that the client has chosen, if any.
+    pub fn mechanism(&self) -> &'static str {
+        self.session.mechanism().map_or("SASL", SaslMechanism::name)
+    }
+
     /// The largest frame, during a login.
     pub fn frame_bytes_max(&self) -> Option<usize> {
         let settings = self.session.server().settings();
@@ -149,6 +155,8 @@ impl SaslAuthenticator {
         static LINES: LineLimit = LineLimit::new(50, 1);
         if !std::mem::replace(&mut self.has_failed, true) {
             ListenerCounters::of(connection.listener).on_login_failed();
+            let user = failure.user.as_deref();
+            audit::login_failed(connection.peer, self.mechanism(), user, &failure.cause);
         }
         let peer = connection.peer;
         let Some(more) = LINES.due((peer.ip(), &failure.user, &failure.cause)) else {

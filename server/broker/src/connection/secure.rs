@@ -8,6 +8,7 @@ use node::metrics::connections::ListenerCounters;
 use security::principal::KafkaPrincipal;
 use security::tls::TlsServerContext;
 
+use crate::audit::{self, Login};
 use crate::connection::ClientConnection;
 use crate::connection::authentication::SaslAuthenticator;
 use crate::connection::pending_logins::PendingLoginGuard;
@@ -15,15 +16,27 @@ use crate::connection::registry::ConnectionRegistry;
 use crate::shard::Shard;
 use crate::transport::TransportError;
 
-/// What the task that reads requests needs for SASL. Both are `None` on listeners without it.
+/// The mechanism of a login by certificate, in the audit log.
+const TLS: &str = "SSL";
+
+/// What the task that reads requests needs for logins. The first two are `None` on listeners without SASL.
 #[derive(Default)]
 pub(super) struct SaslState<'a> {
     pub authentication: Option<Box<SaslAuthenticator>>,
     /// Held until the first login is complete.
     pub pending: Option<PendingLoginGuard<'a>>,
+    /// Until the first request after a login.
+    pub unrecorded: Option<Box<Login>>,
 }
 
 impl SaslState<'_> {
+    /// Takes each frame, since the first one after a login has the client id for the audit log.
+    pub fn record_login(&mut self, shard: &Shard, frame: &[u8]) {
+        if let Some(mut login) = self.unrecorded.take() {
+            login.on_request(shard, frame);
+        }
+    }
+
     /// Whether no login is in progress.
     pub fn is_complete(&self) -> bool {
         self.authentication
@@ -45,6 +58,7 @@ impl ClientConnection {
         }
         let logins = &ConnectionRegistry::of(shard).logins;
         let pending = logins.begin(self, shard.count());
+        let mut unrecorded = None;
         if let Some(tls) = &security.tls {
             let has_sasl = security.sasl.is_some();
             // Boxed, so that the tasks of all connections stay small.
@@ -53,14 +67,19 @@ impl ClientConnection {
             self.principal.replace(principal);
             if !has_sasl {
                 ListenerCounters::of(self.listener).on_login_succeeded();
+                unrecorded = Login::new(&self.principal(), TLS, self.peer, self.listener);
             }
         }
         Some(match &security.sasl {
             Some(server) => SaslState {
                 authentication: Some(Box::new(SaslAuthenticator::new(server.clone()))),
                 pending: Some(pending),
+                unrecorded,
             },
-            None => SaslState::default(),
+            None => SaslState {
+                unrecorded,
+                ..SaslState::default()
+            },
         })
     }
 
@@ -82,6 +101,7 @@ impl ClientConnection {
             Ok(certificates) => certificates.filter(|_| !has_sasl),
             Err(TransportError::Tls(cause)) => {
                 ListenerCounters::of(self.listener).on_login_failed();
+                audit::login_failed(self.peer, TLS, None, &cause);
                 self.close(&format!("the TLS handshake failed: {cause}"));
                 return None;
             }
@@ -99,6 +119,7 @@ impl ClientConnection {
         let rejected = |error: &_| {
             ListenerCounters::of(self.listener).on_login_failed();
             let cause = ToString::to_string(error);
+            audit::login_failed(self.peer, TLS, None, &cause);
             self.close(&format!("it has no principal: {}", Quoted(&cause)));
         };
         mapped.await.inspect_err(rejected).ok()

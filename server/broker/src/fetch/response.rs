@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use logging::rate_limit::LineLimit;
+use node::audit::minute::Direction;
 use node::metrics::scalars::ShardCounterKind;
 use node::metrics::topics::TopicCounterKind;
 use node::quota::request_quotas::FetchThrottleDecision;
@@ -20,6 +21,7 @@ use super::byte_budget::FetchByteBudget;
 use super::params::STORAGE_ERROR_SINCE;
 use super::session::Session;
 use super::session_cache::OpenSession;
+use crate::audit;
 use crate::leader_hints::{LeaderHints, NO_HINT, node_endpoints};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -168,6 +170,7 @@ pub(super) fn write_read(
         ShardCounterKind::ReplicationBytesOut.add(bytes);
     } else if let Ok(route) = &session.topics[entry.topic as usize].route {
         route.counters.add(TopicCounterKind::BytesOut, bytes);
+        audit::count(shard, request, &route.name, Direction::Read, bytes);
     }
     let is_deleted = || shard.route_by_id(entry.wanted.key.topic_id).is_none();
     if read.error == ErrorCode::NotLeaderOrFollower && is_deleted() {

@@ -1,22 +1,25 @@
 //! Writes the response to a produce request step by step, and logs rejections.
 
 use std::borrow::Cow;
+use std::mem::take;
 use std::time::Duration;
 
 use engine::append::RecordError;
 use logging::rate_limit::LineLimit;
 use logging::text::Quoted;
 use node::TopicIdPartition;
+use node::audit::minute::Direction;
 use node::metrics::requests::count_error_codes;
 use protocol::error::{ErrorCode, ResponseErrorCodeCounts};
 use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::produce::{
-    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
-    ProduceResponse, TopicProduceResponse,
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData,
+    PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
 };
 use protocol::wire::WireEncoder;
 
 use super::Topic;
+use crate::audit;
 use crate::leader_hints::{LeaderHints, NO_HINT, node_endpoints};
 use crate::partition::AppendOutcome;
 use crate::partition_walker::Step;
@@ -25,8 +28,16 @@ use crate::shard::Shard;
 
 const LEADER_HINTS_SINCE: i16 = 10;
 
-/// The step of a partition has its index and its outcome.
-pub type ResponseStep<'a> = Step<Topic<'a>, (i32, AppendOutcome)>;
+/// The step of a partition has its index, the bytes of its batches, and its outcome.
+pub type ResponseStep<'a> = Step<Topic<'a>, (i32, u32, AppendOutcome)>;
+
+pub fn partition_step(
+    part: &PartitionProduceData<'_>,
+    outcome: AppendOutcome,
+) -> ResponseStep<'static> {
+    let batches = part.records.as_ref().and_then(|it| it.bytes());
+    Step::Partition((part.index, batches.map_or(0, |it| it.len() as u32), outcome))
+}
 
 /// A response that has the outcomes of some partitions.
 pub struct Response<'a> {
@@ -34,6 +45,8 @@ pub struct Response<'a> {
     shard: &'a Shard,
     /// The topic of the next partitions: its name or its id.
     topic: (Cow<'a, str>, Uuid),
+    /// The bytes that its partitions have accepted.
+    accepted_bytes: u64,
     body: Body,
     leaders: LeaderHints,
 }
@@ -64,6 +77,7 @@ impl<'a> Response<'a> {
             request,
             shard,
             topic: (Cow::Borrowed(""), Uuid::ZERO),
+            accepted_bytes: 0,
             body,
             leaders: LeaderHints::default(),
         }
@@ -73,7 +87,14 @@ impl<'a> Response<'a> {
         let mut leader = NO_HINT;
         match &step {
             Step::Topic(topic) => self.topic = (topic.name.clone(), topic.id),
-            Step::Partition((index, outcome)) => {
+            Step::Partition((index, bytes, outcome)) => {
+                // After these errors the batches are in the leader's log.
+                if let ErrorCode::None
+                | ErrorCode::RequestTimedOut
+                | ErrorCode::NotEnoughReplicasAfterAppend = outcome.error
+                {
+                    self.accepted_bytes += u64::from(*bytes);
+                }
                 let waited = Duration::from_micros(outcome.remote_time_us.into());
                 self.request.metrics.on_partition_waited(waited);
                 if outcome.error != ErrorCode::None {
@@ -83,11 +104,17 @@ impl<'a> Response<'a> {
                     leader = self.hint(*index, outcome.error).unwrap_or(NO_HINT);
                 }
             }
-            Step::End => {}
+            Step::End => {
+                let (topic, bytes) = (
+                    (&*self.topic.0, self.topic.1),
+                    take(&mut self.accepted_bytes),
+                );
+                audit::count_by_id(self.shard, self.request, topic, Direction::Write, bytes);
+            }
         }
         match (&mut self.body, step) {
             (Body::Encoded(encoder), step) => write(step, leader, encoder, self.request.version()),
-            (Body::Omitted(codes), Step::Partition((_, outcome))) => {
+            (Body::Omitted(codes), Step::Partition((.., outcome))) => {
                 codes.add(outcome.error.code())
             }
             (Body::Omitted(_), _) => {}
@@ -178,7 +205,7 @@ fn write(
             };
             response.begin_partition_responses(encoder, version, topic.partitions);
         }
-        Step::Partition((index, outcome)) => {
+        Step::Partition((index, _, outcome)) => {
             let details = outcome.details.map(|it| *it).unwrap_or_default();
             let response = PartitionProduceResponse {
                 index,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use config::dynamic;
 use controller::acls::AclIndex;
+use controller::group_config;
 use controller::image::{
     ConfigOverrides, ConfigResourceType, METADATA_VERSION, MetadataDelta, MetadataImage,
     PartitionImage,
@@ -126,22 +127,25 @@ pub fn log_acls(before: &AclIndex, after: &AclIndex) {
     }
 }
 
+/// Whether a log may show the value of a key: the key is known, and no secret.
+pub fn is_public(kind: ConfigResourceType, key: &str) -> bool {
+    match kind {
+        ConfigResourceType::Topic => topic_key(key).is_some(),
+        ConfigResourceType::Group if group_config::is_known(key) => true,
+        _ => dynamic::find(key).is_some_and(|it| !it.is_sensitive()),
+    }
+}
+
 /// The values of keys that are secret or unknown are left out.
 fn changes(kind: ConfigResourceType, before: &ConfigOverrides, after: &ConfigOverrides) -> String {
     let keys: BTreeSet<_> = before.keys().chain(after.keys()).collect();
     let changed = keys
         .into_iter()
         .filter(|key| before.get(*key) != after.get(*key));
-    let texts = changed.map(|key| {
-        let is_public = match kind {
-            ConfigResourceType::Topic => topic_key(key).is_some(),
-            _ => dynamic::find(key).is_some_and(|it| !it.is_sensitive()),
-        };
-        match after.get(key) {
-            Some(value) if is_public => format!("{key}={}", Quoted(value)),
-            Some(_) => format!("{} is set", Quoted(key)),
-            None => format!("{} is removed", Quoted(key)),
-        }
+    let texts = changed.map(|key| match after.get(key) {
+        Some(value) if is_public(kind, key) => format!("{key}={}", Quoted(value)),
+        Some(_) => format!("{} is set", Quoted(key)),
+        None => format!("{} is removed", Quoted(key)),
     });
     texts.collect::<Vec<_>>().join(", ")
 }

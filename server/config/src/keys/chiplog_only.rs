@@ -2,7 +2,7 @@
 
 use protocol::config_key::ConfigKey;
 use protocol::config_key::ConfigType::{Boolean, Int, List, Long, Password, String as Text};
-use protocol::config_key::ConfigValidator::{Any, AtLeast, OneOf, OneOfAnyCase};
+use protocol::config_key::ConfigValidator::{Any, AtLeast, Between, OneOf, OneOfAnyCase};
 
 use super::{CLUSTER_WIDE, READ_ONLY, row};
 
@@ -47,6 +47,12 @@ pub(super) const KEYS: &[ConfigKey] = &[
         "The release of Kafka whose levels of features a node takes when it formats itself. Older releases cannot open its directories."),
     row("chiplog.logging.format", Text, Some("text"), OneOf(&["text", "json"]), READ_ONLY,
         "The form of log lines: Kafka's `text`, or one `json` object on each line."),
+    row("chiplog.audit.log.file", Text, None, Any, READ_ONLY,
+        "Enables the audit log: the file for its JSON lines about changes, logins, denials, producer ids, reads and writes."),
+    row("chiplog.audit.log.file.bytes", Long, Some("104857600"), AtLeast(65536), READ_ONLY,
+        "The size at which the file of the audit log is rotated."),
+    row("chiplog.audit.log.files", Int, Some("10"), Between(2.0, 1000.0), READ_ONLY,
+        "How many files of the audit log are kept, including the one that is being written."),
     row("chiplog.ssl.crl.location", Text, None, Any, READ_ONLY,
         "A file with certificate revocation lists, which is reloaded when it changes."),
     row("chiplog.controller.enable", Boolean, Some("true"), Any, READ_ONLY,

@@ -7,6 +7,7 @@ use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
+use broker::audit;
 use broker::request::{ApiRequest, CloseReason, RequestOutcome, SIZE_PREFIX_BYTES};
 use broker::shard::Shard;
 use bytes::Bytes;
@@ -74,8 +75,10 @@ async fn serve(
     let row = own
         .or_else(|| apis::api(api))
         .ok_or(ErrorCode::InvalidRequest)?;
+    let forwarder = Some(outer.peer.ip());
+    let recorder = (row.audit).and_then(|it| it.begin(shard, &request, forwarder));
+    let response = audit::recorded((row.handler)(shard.clone(), request), recorder).await;
     // At this error the other broker closes its client's connection, as this one would.
-    let response = (row.handler)(shard.clone(), request).await;
     let response = response.map_err(|_| ErrorCode::UnsupportedVersion)?;
     let [Piece::Bytes(frame)] = &response.pieces[..] else {
         return Err(ErrorCode::UnknownServerError);

@@ -42,7 +42,7 @@ use crate::handle::configs::listener_stores;
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
 
 /// The resource type of this process's loggers, which have no metadata.
-const BROKER_LOGGER: i8 = 8;
+pub const BROKER_LOGGER: i8 = 8;
 
 /// The operations of IncrementalAlterConfigs.
 const SET: i8 = 0;

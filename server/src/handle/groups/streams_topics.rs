@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use broker::audit;
 use broker::authorizer::{AclOperation, AclResource};
 use broker::shard::METADATA_SHARD;
 use cluster::inter_broker::forwarding::auto_topic_creation::create_as_given;
@@ -87,6 +88,8 @@ async fn create_here(call: &Call, topics: Vec<CreatableTopic<'static>>) -> Vec<(
         let names = topics.iter().map(|it| it.name.to_string());
         names.map(|it| (it, Err(error.clone()))).collect()
     });
+    let created = results.iter().filter(|(_, result)| result.is_ok());
+    audit::creator(&call.request)(&mut created.map(|(name, _)| name.as_str()));
     let failures = results.into_iter().filter_map(|(name, result)| {
         // The heartbeat of another member may have been faster.
         let error = result

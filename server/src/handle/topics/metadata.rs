@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::rc::Rc;
 
+use broker::audit;
 use broker::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use broker::partition_walker::yield_between_steps;
 use broker::request::{ApiRequest, CloseReason, RequestOutcome};
@@ -211,7 +212,13 @@ async fn create(
     let new = missing.iter().map(|it| new_topic(it, &settings)).collect();
     let change = MetadataChangeShardRequest::new_topics(&shard.node, new, CommitOrValidate::Commit);
     let change = change.limited_by(&request.quotas);
-    let rejected: Vec<_> = match shard.send_request(METADATA_SHARD, change).await {
+    let results = shard.send_request(METADATA_SHARD, change).await;
+    let created = results
+        .iter()
+        .flatten()
+        .filter(|(_, result)| result.is_ok());
+    audit::creator(request)(&mut created.map(|(name, _)| name.as_str()));
+    let rejected: Vec<_> = match results {
         Err(rejection) => missing
             .into_iter()
             .map(|name| (name, rejection.clone()))

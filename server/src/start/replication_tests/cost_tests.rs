@@ -319,6 +319,28 @@ fn an_unchanged_partition_of_a_fetch_session_costs_no_allocation_and_no_task() {
     assert!(many <= few && many.tasks == 0, "{few:?}, but {many:?}");
 }
 
+#[test]
+fn counting_for_the_audit_log_costs_no_allocation_and_no_task() {
+    let costs_with = |file| {
+        let settings = [
+            ("num.shards", "2"),
+            ("chiplog.durable.acks", "false"),
+            ("chiplog.audit.log.file", file),
+        ];
+        let start = || Client::of(TestNode::alone(FEW, &settings));
+        let mut producer = start();
+        let produce = usual(|round| producer.produce(FEW, round));
+        drop(producer);
+        [produce, cost_of_fetch(start(), FEW, FEW)]
+    };
+    // Only a whole node opens the file.
+    let (without, with) = (costs_with(""), costs_with("audit.jsonl"));
+    assert!(
+        with[0] <= without[0] && with[1] <= without[1],
+        "{without:?}, but {with:?}"
+    );
+}
+
 /// Each message between shards is an allocation.
 #[test]
 fn a_shard_without_changes_gets_no_message_from_a_fetch() {

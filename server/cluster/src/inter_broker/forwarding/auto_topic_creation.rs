@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::audit;
 use broker::outbound::connection::{OutboundError, ResponseFrame, error_of};
 use broker::request::ApiRequest;
 use broker::shard::Shard;
@@ -86,6 +87,7 @@ pub async fn create_as_given(
         validate_only: false,
     };
     let envelope = client.map(|client| in_envelope(client, &request));
+    let creator = client.map(audit::creator);
     let (done, is_done) = oneshot();
     let (own_shard, status) = (shard.clone(), status.clone());
     ring::spawn(async move {
@@ -98,6 +100,10 @@ pub async fn create_as_given(
         pending.remove(&names);
         if response.is_ok() {
             pending.is_controller_late.set(false);
+        }
+        if let (Some(record), Ok(response)) = (creator, &response) {
+            let created = response.topics.iter().filter(|it| it.error_code == 0);
+            record(&mut created.map(|it| &*it.name));
         }
         let failures = failures(names, response);
         for (name, reason) in &failures {

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use broker::audit;
 use broker::fetch::response::Slices;
 use broker::leader_hints::{LeaderHints, node_endpoints};
 use broker::request::RequestOutcome;
 use coordinator::share::state::Refusal;
 use node::TopicIdPartition;
+use node::audit::minute::Direction;
 use node::metrics::topics::{TopicCounterKind, TopicCounters};
 use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::share_fetch::{
@@ -57,8 +59,10 @@ impl<'a> Response<'a> {
     pub fn add_fetched(&mut self, (key, result): Fetched) {
         match result {
             Ok(delivery) => {
-                TopicCounters::of(key.topic_id)
-                    .add(TopicCounterKind::BytesOut, delivery.slice.len().into());
+                let (topic, bytes) = (("", key.topic_id), delivery.slice.len().into());
+                TopicCounters::of(key.topic_id).add(TopicCounterKind::BytesOut, bytes);
+                let Call { shard, request, .. } = self.call;
+                audit::count_by_id(shard, request, topic, Direction::Read, bytes);
                 self.call
                     .request
                     .quotas
