@@ -15,6 +15,7 @@ mod node_metrics;
 mod package;
 mod prometheus;
 mod schema_registry;
+mod search_segments;
 mod set_aside;
 mod tiered;
 mod tools;

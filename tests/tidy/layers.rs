@@ -176,6 +176,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         &["text", "protocol", "security", "client"],
     ),
     ("benches", &["protocol", "launch", "generator"]),
+    ("tools/scan", &["protocol", "formats", "engine"]),
     (
         "tools",
         &[
@@ -195,8 +196,10 @@ const LAYERS: &[(&str, &[&str])] = &[
             "status",
             "server",
             "client",
+            "console",
             "web",
             "generator",
+            "scan",
         ],
     ),
     // End-to-end tests must not share code with the node.

@@ -135,15 +135,16 @@ impl BrokerOrControllerConnectionOptions {
 }
 
 /// The output format.
-#[derive(Args)]
+#[derive(Args, Default, PartialEq)]
 pub struct ToolOutputFormatOptions {
     /// Print as Kafka's tool does, or as JSON for programs.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text, global = true)]
     output: OutputFormat,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 enum OutputFormat {
+    #[default]
     Text,
     Json,
 }

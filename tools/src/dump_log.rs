@@ -5,10 +5,14 @@
 //! `transaction_index`, `producer_snapshot`); `decoder` formats records. Mismatches are printed to
 //! standard error after all files. Where Kafka's tool ends with an exception, this one prints the
 //! same first line and exits with code 1.
+//!
+//! `directories` finds the segments of a directory. With any option of `search`, that module does
+//! the work instead.
 
 mod batch_line;
 mod control_records;
 mod decoder;
+mod directories;
 mod fatal_error;
 mod group_decoder;
 mod index_file;
@@ -18,6 +22,7 @@ mod mismatches;
 mod offset_index;
 mod producer_snapshot;
 mod scala_order;
+mod search;
 mod segment;
 mod segment_file;
 mod time_index;
@@ -25,14 +30,14 @@ mod transaction_decoder;
 mod transaction_index;
 
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
-use crate::tiered::bucket::Bucket;
+use crate::tiered::bucket::{Bucket, Selected};
 use crate::tiered::completeness;
-use crate::tool_error::ToolError;
+use crate::tool_error::{ToolError, ToolResult};
 use client::terminal;
-use std::fs;
-use std::io::{BufWriter, Write};
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::{fmt, fs};
 
 use clap::Args;
 pub(crate) use formats::internal::{json, layouts};
@@ -46,7 +51,8 @@ const STRING_DECODER: &str = "org.apache.kafka.tools.api.StringDecoder";
 /// kafka-dump-log's options, under its names.
 #[derive(Args)]
 pub struct DumpLogOptions {
-    /// REQUIRED: The comma separated list of data and index log files to be dumped.
+    /// REQUIRED: The comma separated list of data and index log files to be dumped. Unlike in Kafka's tool, a
+    /// partition's directory or a log directory stands for its segments.
     #[arg(long, value_name = "file1, file2, ...", value_delimiter = ',')]
     files: Vec<String>,
     /// Print the messages' content when dumping data logs; implied by every decoder option.
@@ -94,25 +100,40 @@ pub struct DumpLogOptions {
     #[arg(long)]
     remote_log_metadata_decoder: bool,
     /// A broker's properties file. The files are then keys of .log or .indexes objects in its tiered storage, as
-    /// `chiplog tiered list` prints them. Not in Kafka's tool.
+    /// `chiplog tiered list` prints them, or names of topics. Not in Kafka's tool.
     #[arg(long, value_name = "FILE")]
     store_config: Option<PathBuf>,
-    /// Go on after damage in a segment, print which bytes and offsets are lost, and then exit with 2. A directory stands
-    /// for its segments. Not in Kafka's tool.
+    /// Go on after damage in a segment, print which bytes and offsets are lost, and then exit with 2.
+    /// Not in Kafka's tool.
     #[arg(long, conflicts_with = "max_bytes")]
     read_past_damage: bool,
+    #[command(flatten)]
+    search: search::SearchOptions,
 }
 
 impl DumpLogOptions {
     fn prints_content(&self) -> bool {
-        self.print_data_log
-            || self.offsets_decoder
+        self.print_data_log || self.has_decoder()
+    }
+
+    fn has_decoder(&self) -> bool {
+        self.offsets_decoder
             || self.transaction_log_decoder
             || self.cluster_metadata_decoder
             || self.share_group_state_decoder
             || self.remote_log_metadata_decoder
             || self.key_decoder_class.is_some()
             || self.value_decoder_class.is_some()
+    }
+
+    /// `--key K` abbreviates `--key-decoder-class`, where the user may have meant a filter.
+    fn note_abbreviated_key(&self, errors: &mut dyn Write) -> io::Result<()> {
+        match &self.key_decoder_class {
+            Some(class) if !class.ends_with("Decoder") => {
+                writeln!(errors, "To search for a key, use --with-key.")
+            }
+            _ => Ok(()),
+        }
     }
 
     fn decoders(&self, out: &mut dyn Write) -> DumpResult<DumpLogRecordDecoder> {
@@ -148,11 +169,27 @@ pub(crate) struct SegmentDumpOptions {
     progress: ToolProgressBar,
 }
 
+/// Standard error, which is locked only for one write, since the threads of a search print notes too.
+struct UnlockedStderr;
+
+impl Write for UnlockedStderr {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        terminal::stderr().write(bytes)
+    }
+
+    fn write_fmt(&mut self, text: fmt::Arguments<'_>) -> io::Result<()> {
+        terminal::stderr().write_fmt(text)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// Prints all files. The exit code is 1 where Kafka's tool ends with an exception.
 pub fn run(options: &DumpLogOptions) -> ExitCode {
     let mut out = BufWriter::new(terminal::stdout());
-    let errors = &mut terminal::stderr();
-    let code = dump(options, &mut out, errors);
+    let code = dump(options, &mut out, &mut UnlockedStderr);
     match out.flush() {
         Ok(()) => code.into(),
         Err(_) => ExitCode::FAILURE,
@@ -164,12 +201,22 @@ fn dump(options: &DumpLogOptions, out: &mut dyn Write, errors: &mut dyn Write) -
     let mut mismatches = DumpLogIndexAndOffsetMismatches::default();
     let dumped = match options.files.is_empty() {
         true => writeln!(errors, "Missing required argument \"[files]\"").map(|()| 1),
+        false if options.search.is_given() => match search::run(options, out, errors) {
+            Ok(code) => Ok(code),
+            Err(error) if error.is_broken_pipe() => Ok(1),
+            Err(error) => {
+                let error = error.to_string();
+                writeln!(errors, "ERROR {}", terminal::single_line(&error)).map(|()| 1)
+            }
+        },
         false => match dump_all(options, out, errors, &mut mismatches) {
             Ok(()) => mismatches
-                .print(errors)
+                .flush(errors)
                 .map(|()| if mismatches.has_damage { 2 } else { 0 }),
             Err(fatal) if fatal.is_broken_pipe => Ok(1),
-            Err(fatal) => writeln!(errors, "{fatal}").map(|()| 1),
+            Err(fatal) => writeln!(errors, "{fatal}")
+                .and_then(|()| options.note_abbreviated_key(errors))
+                .map(|()| 1),
         },
     };
     // If standard error is closed, the error cannot be reported.
@@ -183,7 +230,7 @@ fn dump_all(
     mismatches: &mut DumpLogIndexAndOffsetMismatches,
 ) -> DumpResult {
     let Some(config) = &options.store_config else {
-        let files = with_files_set_aside(&options.files)?;
+        let files = files_of(options)?;
         return dump_files(&files, options, out, errors, mismatches);
     };
     let bucket = Bucket::open(config).map_err(of_store)?;
@@ -201,17 +248,11 @@ fn dump_all(
                 };
                 let files = Vec::from_iter(files.iter().map(|it| it.display().to_string()));
                 dump_files(&files, options, out, errors, mismatches)?;
+                mismatches.flush(errors)?;
             }
-            let found = completeness::check(&bucket, &partition).map_err(of_store)?;
-            for finding in &found.findings {
-                crate::segments::print(finding, errors)?;
-                mismatches.has_damage |= finding.is_damage() && options.read_past_damage;
-                is_complete &= !finding.is_damage() || options.read_past_damage;
-            }
-            for doubt in &found.doubts {
-                writeln!(errors, "ERROR {doubt}")?;
-                is_complete = false;
-            }
+            let lacks = report_missing(&bucket, &partition, errors).map_err(of_store)?;
+            mismatches.has_damage |= lacks.has_damage && options.read_past_damage;
+            is_complete &= !lacks.has_doubts && (!lacks.has_damage || options.read_past_damage);
         }
     }
     match is_complete {
@@ -222,21 +263,73 @@ fn dump_all(
     }
 }
 
-/// Replaces each directory with records that were set aside by its files.
-fn with_files_set_aside(names: &[String]) -> DumpResult<Vec<String>> {
+/// What a remote partition lacks.
+struct Lacks {
+    has_damage: bool,
+    /// Segments could not be read that the log may not need.
+    has_doubts: bool,
+}
+
+fn report_missing(
+    bucket: &Bucket,
+    partition: &Selected,
+    errors: &mut dyn Write,
+) -> ToolResult<Lacks> {
+    let found = completeness::check(bucket, partition)?;
+    for finding in &found.findings {
+        crate::segments::print(finding, errors)?;
+    }
+    for doubt in &found.doubts {
+        writeln!(errors, "ERROR {doubt}")?;
+    }
+    Ok(Lacks {
+        has_damage: found.findings.iter().any(|it| it.is_damage()),
+        has_doubts: !found.doubts.is_empty(),
+    })
+}
+
+/// Replaces each directory by its segments, or by their indexes if only those are to be checked.
+fn files_of(options: &DumpLogOptions) -> DumpResult<Vec<String>> {
+    let extensions: &[_] = match options.verify_index_only || options.index_sanity_check {
+        true => &["index", "timeindex"],
+        false => &["log"],
+    };
     let mut files = Vec::new();
-    for name in names {
+    for name in &options.files {
         let path = Path::new(name);
-        let found = match path.is_dir() {
-            true => {
-                engine::set_aside::list(path).map_err(|it| DumpLogFatalError::file(path, &it))?
-            }
-            false => Vec::new(),
-        };
-        files.extend(found.iter().map(|it| it.path.display().to_string()));
-        files.extend(found.is_empty().then(|| name.clone()));
+        let failed = |error| DumpLogFatalError::file(path, &error);
+        // To find the damage between the segments of a log, the engine lists them itself.
+        if !path.is_dir()
+            || (options.read_past_damage
+                && engine::set_aside::list(path).map_err(failed)?.is_empty())
+        {
+            files.push(name.clone());
+            continue;
+        }
+        let logs = directories::logs_in(path, &|_| true).map_err(failed)?;
+        for segment in logs.iter().flat_map(|it| &it.segments) {
+            files.extend(
+                extensions
+                    .iter()
+                    .map(|it| segment.with_extension(it).display().to_string()),
+            );
+        }
     }
     Ok(files)
+}
+
+/// Prints a note, and returns true, if a segment may lack its last records.
+fn note_journal(path: &Path, errors: &mut dyn Write) -> io::Result<bool> {
+    let may_lack = engine::journal::may_lack_batches(path);
+    if may_lack {
+        writeln!(
+            errors,
+            "NOTE The last records of {} may be only in a journal. A running node adds them within a second; \
+             for a stopped one, run `chiplog segments replay`.",
+            path.display()
+        )?;
+    }
+    Ok(may_lack)
 }
 
 fn of_store(error: ToolError) -> DumpLogFatalError {
@@ -268,13 +361,12 @@ fn dump_files(
         done = done.saturating_add(size);
         let path = as_java_prints(name);
         let extension = path.extension().and_then(|suffix| suffix.to_str());
-        if extension == Some("log") && engine::journal::may_lack_batches(&path) {
-            writeln!(
-                errors,
-                "NOTE The last records of {} may be only in a journal. A running node adds them within a second; \
-                 for a stopped one, run `chiplog segments replay`.",
-                path.display()
-            )?;
+        if extension == Some("log") {
+            note_journal(&path, errors)?;
+        }
+        // Kafka's tool holds them to its end. For a directory that would take memory without a limit.
+        if !options.files.contains(name) {
+            mismatches.flush(errors)?;
         }
         if options.read_past_damage
             && !matches!(

@@ -92,8 +92,8 @@ enum ServeOnlySubcommand {
 enum TopLevelSubcommand {
     #[command(flatten)]
     Node(ServeOnlySubcommand),
-    /// Print what is in log segments, indexes and snapshots, as kafka-dump-log does.
-    DumpLog(dump_log::DumpLogOptions),
+    /// Print what is in log segments, indexes and snapshots, as kafka-dump-log does; or search and summarize them.
+    DumpLog(Box<dump_log::DumpLogOptions>),
     /// Verify, compare and repair the files of logs.
     #[command(subcommand)]
     Segments(segments::Command),

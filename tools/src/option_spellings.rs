@@ -22,6 +22,9 @@ const YIELDING: &[&str] = &[
     "version",
 ];
 
+/// The options under this heading of the help yield in the same way.
+pub const YIELDING_HEADING: &str = "Search (not in Kafka's tool)";
+
 /// `words` begin with the name of the program.
 pub fn normalize(mut program: Command, words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     program.build();
@@ -72,7 +75,9 @@ fn find_option<'c>(command: &'c Command, spelling: &str) -> Option<(&'c str, &'c
         return (given.len() == 1).then_some((short.get_long()?, short));
     }
     if fitting.len() > 1 {
-        fitting.retain(|(name, _)| !YIELDING.contains(name));
+        fitting.retain(|(name, option)| {
+            !YIELDING.contains(name) && option.get_help_heading() != Some(YIELDING_HEADING)
+        });
     }
     fitting.pop().filter(|_| fitting.is_empty())
 }
@@ -94,6 +99,10 @@ mod tests {
             (
                 "consumer-groups -state --ver",
                 "consumer-groups --state --verbose",
+            ),
+            (
+                "dump-log --f a --o --key b --with-k c",
+                "dump-log --files a --offsets-decoder --key-decoder-class b --with-key c",
             ),
             ("configs --bootstrap a", "configs --bootstrap-server a"),
             (

@@ -27,7 +27,8 @@ pub struct Batch {
     /// The field that is different in the file.
     pub(crate) wrong_field: Option<&'static str>,
     pub(crate) is_legacy: bool,
-    pub(crate) marker: Option<EndTransactionMarker>,
+    /// Its record, if it ends a transaction.
+    pub marker: Option<EndTransactionMarker>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -2,6 +2,7 @@
 
 pub mod json;
 pub mod layouts;
+pub mod metadata;
 pub mod remote_log;
 
 use json::{OrderedJsonValue, message_json};
@@ -97,12 +98,24 @@ fn decode_message(
     bytes: &[u8],
     bytes_max: usize,
 ) -> Result<JsonText, String> {
-    if bytes.len() > RECORD_BYTES_MAX {
-        return Err(format!("it is larger than {} KiB", RECORD_BYTES_MAX >> 10));
-    }
+    check_size(bytes)?;
     let mut value = message_json(schema, bytes, version)?;
     decode_members(&mut value);
     JsonWriter::collect(bytes_max, |out| out.display(&value))
+}
+
+/// Decodes a value of `__cluster_metadata` into up to `bytes_max` of JSON.
+pub(crate) fn decode_metadata(bytes: &[u8], bytes_max: usize) -> Result<JsonText, String> {
+    check_size(bytes)?;
+    let value = metadata::json(bytes)?;
+    JsonWriter::collect(bytes_max, |out| out.display(&value))
+}
+
+fn check_size(bytes: &[u8]) -> Result<(), String> {
+    match bytes.len() > RECORD_BYTES_MAX {
+        true => Err(format!("it is larger than {} KiB", RECORD_BYTES_MAX >> 10)),
+        false => Ok(()),
+    }
 }
 
 /// Replaces the encoded subscriptions and assignments of the members by JSON.

@@ -8,6 +8,7 @@
 //! of the JSON that is returned.
 
 mod avro;
+pub mod decoder;
 pub mod framing;
 pub mod internal;
 mod json_writer;

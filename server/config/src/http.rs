@@ -23,7 +23,7 @@ pub const HTTP_LISTENER_KEY: &str = "chiplog.http.listener";
 /// The name of the port in the keys `listener.name.<name>.ssl.*`, in log lines and in labels.
 pub const HTTP_LISTENER_NAME: &str = "HTTP";
 /// The keys of Confluent's client for a Schema Registry follow it.
-pub(super) const REGISTRY_PREFIX: &str = "chiplog.console.schema.registry.";
+pub const REGISTRY_PREFIX: &str = "chiplog.console.schema.registry.";
 
 /// The address of a node that is started without any setting. The port is that of Strimzi's exporter.
 pub(super) const DEFAULT_ADDRESS: &str = "127.0.0.1:9404";

@@ -46,6 +46,8 @@ use schemas::SchemaCache;
 use sessions::WebConsoleLoginSessionTable;
 use watch::ClusterWatch;
 
+pub use schemas::load as load_schema;
+
 /// The largest body of a request: a record of 1 MiB in Base64, with its JSON.
 pub const REQUEST_BODY_BYTES_MAX: usize = 2 << 20;
 /// How often [`WebConsole::tick`] is to be called.

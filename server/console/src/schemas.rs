@@ -3,7 +3,7 @@
 //! Each is loaded by a thread of its own, since a look-up of a host has no timeout. A call waits for it only
 //! briefly, and a later call finds the result. Failures are kept too, so that a page is one request for each id.
 
-mod load;
+pub mod load;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Condvar, Mutex};

@@ -154,6 +154,37 @@ fn remote_segments_are_listed_dumped_and_verified() {
 }
 
 #[test]
+fn a_search_downloads_only_the_segments_that_it_needs() {
+    let store = Store::directory();
+    let node = tiered::node(&store);
+    let mut log = Log::create(&node, "t");
+    log.write_aborted(&node, &node, 25);
+    // A search by time reads a smaller log to its end.
+    log.tier(&node, 34);
+    drop(node);
+    let search = |options: &str| offline(&store, &format!("dump-log --files t {options}"));
+    let aborted = search("--outcome aborted --output json").succeeded();
+    assert_eq!(aborted.lines().count(), 5, "{aborted}");
+    assert_prints(&search("--summary"), 0, &["0 committed, 5 aborted, 0 open"]);
+    let record = search("--from-offset 140 --to-offset 140 --output json").succeeded();
+    let time = &serde_json::from_str::<serde_json::Value>(&record).unwrap()["timestamp"];
+    let keys = store.keys_of("t", ".log");
+    for key in [&keys[0], &keys[2]] {
+        store.write(key, &vec![7; store.read(key).len()]);
+    }
+    assert_prints(&search("--with-text x"), 2, &[]);
+    for bounds in [
+        "--from-offset 140 --to-offset 140".into(),
+        format!("--from-time {time} --to-time {time}"),
+    ] {
+        assert_eq!(
+            search(&format!("{bounds} --output json")).succeeded(),
+            record
+        );
+    }
+}
+
+#[test]
 fn offsets_and_metadata_records_are_printed() {
     let store = Store::directory();
     let node = tiered::node(&store);

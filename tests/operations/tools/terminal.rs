@@ -144,6 +144,8 @@ fn records_are_escaped_only_on_a_terminal() {
     let dump = format!("dump-log --print-data-log --files {}", segment.display());
     assert!(piped(&node, &dump).contains(NAME));
     assert!(on_terminal(&node, &dump).contains(NAME_SHOWN));
+    let search = format!("{dump} --value-decoder-class --from-offset 0");
+    assert!(on_terminal(&node, &search).contains(NAME_SHOWN));
 }
 
 #[test]

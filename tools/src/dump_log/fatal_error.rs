@@ -72,15 +72,19 @@ impl DumpLogFatalError {
     pub fn buffer_underflow() -> Self {
         Self::bare("java.nio.BufferUnderflowException")
     }
+
+    /// Returns the class and the message.
+    pub fn cause(&self) -> String {
+        match &self.message {
+            Some(message) => format!("{}: {message}", self.class),
+            None => self.class.to_owned(),
+        }
+    }
 }
 
 impl fmt::Display for DumpLogFatalError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Exception in thread \"main\" {}", self.class)?;
-        match &self.message {
-            Some(message) => write!(f, ": {message}"),
-            None => Ok(()),
-        }
+        write!(f, "Exception in thread \"main\" {}", self.cause())
     }
 }
 

@@ -43,8 +43,7 @@ fn in_order(files: &MismatchesByFile) -> impl Iterator<Item = &(PathBuf, Vec<(i6
 impl DumpLogIndexAndOffsetMismatches {
     /// Adds an index entry that refers to a batch with another offset.
     pub fn index_offset(&mut self, path: &Path, index: i64, log: i64) {
-        // Kafka's tool prints the last one first.
-        list(&mut self.offset_index, path).insert(0, (index, log));
+        list(&mut self.offset_index, path).push((index, log));
     }
 
     /// Adds a time index entry whose timestamp differs from that of its batch.
@@ -64,13 +63,21 @@ impl DumpLogIndexAndOffsetMismatches {
 
     /// Adds two successive records whose offsets are not consecutive.
     pub fn gap(&mut self, path: &Path, first: i64, second: i64) {
-        list(&mut self.gaps, path).insert(0, (first, second));
+        list(&mut self.gaps, path).push((first, second));
     }
 
-    pub fn print(&self, out: &mut dyn Write) -> io::Result<()> {
+    /// Prints the mismatches so far, and forgets them.
+    pub fn flush(&mut self, out: &mut dyn Write) -> io::Result<()> {
+        let printed = std::mem::take(self);
+        self.has_damage = printed.has_damage;
+        printed.print(out)
+    }
+
+    fn print(&self, out: &mut dyn Write) -> io::Result<()> {
         for (path, pairs) in in_order(&self.offset_index) {
             writeln!(out, "Mismatches in :{}", path.display())?;
-            for (index, log) in pairs {
+            // Here and for gaps, Kafka's tool prints the last one first.
+            for (index, log) in pairs.iter().rev() {
                 writeln!(out, "  Index offset: {index}, log offset: {log}")?;
             }
         }
@@ -98,7 +105,7 @@ impl DumpLogIndexAndOffsetMismatches {
         }
         for (path, pairs) in in_order(&self.gaps) {
             writeln!(out, "Non-consecutive offsets in {}", path.display())?;
-            for (first, second) in pairs {
+            for (first, second) in pairs.iter().rev() {
                 writeln!(out, "  {first} is followed by {second}")?;
             }
         }

@@ -214,21 +214,7 @@ impl DumpLogRecordPrinter<'_> {
     ) -> DumpResult {
         self.check_gap(record.offset);
         if !self.options.skips_record_metadata {
-            print_metadata(record, timestamp_type, out)?;
-            let distance = (record.offset - header.base_offset.0) as i32;
-            let sequence = match header.base_sequence {
-                base if base >= 0 => sequence_after(base, distance),
-                _ => -1,
-            };
-            let names = header_names.join(",");
-            write!(
-                out,
-                " sequence: {sequence} headerKeys: [{}]",
-                terminal::cell(&names)
-            )?;
-            if header.attributes.is_control() {
-                control_records::print(record, out)?;
-            }
+            print_record_metadata(record, header, timestamp_type, header_names, out)?;
         }
         if !header.attributes.is_control() {
             self.print_content(record, out)?;
@@ -263,6 +249,32 @@ impl DumpLogRecordPrinter<'_> {
         }
         Ok(())
     }
+}
+
+/// Prints the line of a record of format 2 up to its content.
+pub fn print_record_metadata(
+    record: &DumpLogDecoderInput<'_>,
+    header: &BatchHeader,
+    timestamp_type: &str,
+    header_names: &[&str],
+    out: &mut dyn Write,
+) -> DumpResult {
+    print_metadata(record, timestamp_type, out)?;
+    let distance = record.offset.wrapping_sub(header.base_offset.0) as i32;
+    let sequence = match header.base_sequence {
+        base if base >= 0 && distance >= 0 => sequence_after(base, distance),
+        _ => -1,
+    };
+    let names = header_names.join(",");
+    write!(
+        out,
+        " sequence: {sequence} headerKeys: [{}]",
+        terminal::cell(&names)
+    )?;
+    if header.attributes.is_control() {
+        control_records::print(record, out)?;
+    }
+    Ok(())
 }
 
 fn print_metadata(

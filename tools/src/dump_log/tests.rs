@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 
 use super::{DumpLogOptions, dump};
 
@@ -16,8 +16,9 @@ struct Line {
     options: DumpLogOptions,
 }
 
-fn run(arguments: &str) -> String {
+pub fn run(arguments: &str) -> String {
     let words = std::iter::once("dump-log").chain(arguments.split_whitespace());
+    let words = crate::option_spellings::normalize(Line::command(), words.map(Into::into));
     let line = Line::parse_from(words);
     let (mut out, mut errors) = (Vec::new(), Vec::new());
     let code = dump(&line.options, &mut out, &mut errors);

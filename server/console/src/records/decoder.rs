@@ -1,20 +1,16 @@
-//! Chooses the format of a key or a value, and decodes it for one call.
-//!
-//! Unless the user has chosen, the first of these applies: the records of an internal topic, the schema that the
-//! record names, JSON behind an id, and an integer for a key of 2, 4 or 8 bytes that is not text.
+//! Decodes keys and values for one call, within its limits of time and of requests to the registry.
 
 use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use formats::JsonText;
-use formats::framing::{Framed, SchemaId};
-use formats::internal::{self, InternalTopic};
+use formats::decoder::{ChosenFormat, Decoder, Decoding, IdKind, RecordPart};
+use formats::framing::SchemaId;
 use formats::numbers::NumberKind;
 use formats::schema::Schema;
 use security::http_service::HttpService;
 
-use super::shown_record::{WebConsoleFetchedRecord, is_printable};
+use super::shown_record::WebConsoleFetchedRecord;
 use crate::error::WebConsoleApiResult;
 use crate::parameters::WebConsoleApiParameters;
 use crate::schemas::{LoadUsage, SchemaCache};
@@ -23,29 +19,10 @@ use crate::schemas::{LoadUsage, SchemaCache};
 const SEARCHED_BYTES_MAX: usize = 4 << 20;
 /// A scan stops only between batches, and one batch may decode to terabytes.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(5);
-/// An id with Protobuf's message indexes.
-const HEADER_BYTES_MAX: usize = 128;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum RecordPart {
-    Key,
-    Value,
-}
-
-#[derive(Clone, Copy, Default)]
-enum ChosenFormat {
-    #[default]
-    Auto,
-    Bytes,
-    Number(NumberKind),
-}
 
 #[derive(Default)]
 pub struct RecordDecoder {
-    internal_topic: Option<InternalTopic>,
-    is_remote_log_metadata: bool,
-    /// By [`RecordPart`].
-    chosen: [ChosenFormat; 2],
+    decoder: Decoder,
     registry: Option<(Arc<SchemaCache>, Arc<HttpService>)>,
     usage: RefCell<LoadUsage>,
     /// Large numbers look like ids, and must not use up the loads of other records.
@@ -55,28 +32,6 @@ pub struct RecordDecoder {
     schema_warning: OnceCell<String>,
     time_warning: OnceCell<String>,
     size_warning: OnceCell<String>,
-}
-
-/// A key that names a schema in vain may still be a number, and then has both.
-#[derive(Default)]
-pub struct Decoding {
-    pub decoded: Option<Decoded>,
-    pub error: Option<String>,
-}
-
-pub struct Decoded {
-    pub format: &'static str,
-    pub schema: Option<String>,
-    pub json: JsonText,
-}
-
-impl RecordPart {
-    pub fn of<'a>(self, record: &WebConsoleFetchedRecord<'a>) -> Option<&'a [u8]> {
-        match self {
-            RecordPart::Key => record.key,
-            RecordPart::Value => record.value,
-        }
-    }
 }
 
 impl RecordDecoder {
@@ -96,28 +51,21 @@ impl RecordDecoder {
                 _ => ChosenFormat::Auto,
             })
         };
+        let chosen = [chosen("keyFormat")?, chosen("valueFormat")?];
         Ok(RecordDecoder {
-            internal_topic: given.text("topic").and_then(InternalTopic::named),
-            is_remote_log_metadata: given.text("topic")
-                == Some(protocol::topic_name::REMOTE_LOG_METADATA),
-            chosen: [chosen("keyFormat")?, chosen("valueFormat")?],
+            decoder: Decoder::new(given.text("topic").unwrap_or_default(), chosen),
             registry: registry.map(|it| (cache.clone(), it)),
             ..RecordDecoder::default()
         })
     }
 
-    /// What else of a record tells the format of a part: the type in an internal key, or the header with an id.
+    /// See [`Decoder::hint`].
     pub fn hint<'a>(
         &self,
         record: &WebConsoleFetchedRecord<'a>,
         part: RecordPart,
     ) -> Option<&'a [u8]> {
-        if self.internal_topic.is_some() {
-            return record.key?.get(..2);
-        }
-        let name = ["__key_schema_id", "__value_schema_id"][part as usize];
-        let (_, value) = record.headers.filter(|it| it.0 == name).last()?;
-        value.filter(|it| it.len() <= HEADER_BYTES_MAX)
+        self.decoder.hint(part, record.key, record.headers)
     }
 
     /// Gives up to `bytes_max` of JSON.
@@ -128,53 +76,17 @@ impl RecordDecoder {
         hint: Option<&[u8]>,
         bytes_max: usize,
     ) -> Decoding {
-        match (self.chosen[part as usize], self.internal_topic) {
-            (ChosenFormat::Bytes, _) => Decoding::default(),
-            (ChosenFormat::Number(kind), _) => number(kind, bytes).into(),
-            (ChosenFormat::Auto, Some(topic)) => {
-                let decoded = topic
-                    .record_type(hint.unwrap_or_default())
-                    .and_then(|name| {
-                        let schema = [name, ["Key", "Value"][part as usize]].concat();
-                        let json = internal::decode(&schema, bytes, bytes_max);
-                        let json = json
-                            .map_err(|cause| format!("it cannot be read as {schema}: {cause}"))?;
-                        Ok(Decoded {
-                            format: "Kafka",
-                            schema: Some(schema),
-                            json,
-                        })
-                    });
-                decoded.into()
-            }
-            (ChosenFormat::Auto, None)
-                if self.is_remote_log_metadata && part == RecordPart::Value =>
-            {
-                let decoded =
-                    internal::remote_log::json(bytes, bytes_max).map(|(schema, json)| Decoded {
-                        format: "Kafka",
-                        schema: Some(schema.to_owned()),
-                        json,
-                    });
-                decoded.into()
-            }
-            (ChosenFormat::Auto, None) => {
-                let may_be_number = part == RecordPart::Key
-                    && hint.is_none()
-                    && matches!(bytes.len(), 2 | 4 | 8)
-                    && !str::from_utf8(bytes).is_ok_and(is_printable);
-                let guess = may_be_number
-                    .then(|| number(NumberKind::Integer, bytes).ok())
-                    .flatten();
-                match Framed::find(bytes, hint) {
-                    Some(framed) => self.decode_framed(framed, guess, bytes_max),
-                    None => Decoding {
-                        decoded: guess,
-                        error: None,
-                    },
-                }
-            }
+        let mut is_unavailable = false;
+        let decoding = self
+            .decoder
+            .decode(part, bytes, hint, bytes_max, |id, kind| {
+                self.schema(id, kind).inspect_err(|_| is_unavailable = true)
+            });
+        if let (true, None, Some(error)) = (is_unavailable, &decoding.decoded, &decoding.error) {
+            self.schema_warning
+                .get_or_init(|| format!("Some records are not decoded, since {error}."));
         }
+        decoding
     }
 
     /// The part as JSON, if it has a format.
@@ -183,7 +95,7 @@ impl RecordDecoder {
         record: &WebConsoleFetchedRecord<'_>,
         part: RecordPart,
     ) -> Option<String> {
-        let bytes = part.of(record)?;
+        let bytes = part.of(record.key, record.value)?;
         if self
             .search_began
             .get()
@@ -214,77 +126,13 @@ impl RecordDecoder {
             .filter_map(|it| it.get().cloned())
     }
 
-    fn decode_framed(
-        &self,
-        framed: Framed<'_>,
-        guess: Option<Decoded>,
-        bytes_max: usize,
-    ) -> Decoding {
-        let id = framed.id;
-        let decoded = |format, json| {
-            Ok(Decoded {
-                format,
-                schema: Some(id.to_string()),
-                json,
-            })
-            .into()
-        };
-        let usage = if guess.is_some() {
-            &self.usage_of_numbers
-        } else {
-            &self.usage
-        };
-        let error = match self.schema(id, &mut usage.borrow_mut()) {
-            Ok(schema) => match schema.decode(framed, bytes_max) {
-                Ok(json) => return decoded(schema.format(), json),
-                Err(cause) => format!(
-                    "it cannot be read as {} with schema {id}: {cause}",
-                    schema.format()
-                ),
-            },
-            Err(cause) => {
-                if let Some(json) = framed.as_json_document(bytes_max) {
-                    return decoded("JSON", json);
-                }
-                let error = format!("schema {id} is not available: {cause}");
-                if guess.is_none() {
-                    self.schema_warning
-                        .get_or_init(|| format!("Some records are not decoded, since {error}."));
-                }
-                error
-            }
-        };
-        let error = match guess {
-            Some(_) => format!("it is read as a number, since {error}"),
-            None => error,
-        };
-        Decoding {
-            decoded: guess,
-            error: Some(error),
-        }
-    }
-
-    fn schema(&self, id: SchemaId, usage: &mut LoadUsage) -> Result<Arc<Schema>, String> {
+    fn schema(&self, id: SchemaId, kind: IdKind) -> Result<Arc<Schema>, String> {
         let (cache, registry) =
             (self.registry.as_ref()).ok_or("chiplog.console.schema.registry.url is not set")?;
-        cache.find(registry, id, usage)
-    }
-}
-
-fn number(kind: NumberKind, bytes: &[u8]) -> Result<Decoded, String> {
-    let (format, json) = kind.decode(bytes)?;
-    Ok(Decoded {
-        format,
-        schema: None,
-        json,
-    })
-}
-
-impl From<Result<Decoded, String>> for Decoding {
-    fn from(result: Result<Decoded, String>) -> Decoding {
-        Decoding {
-            error: result.as_ref().err().cloned(),
-            decoded: result.ok(),
-        }
+        let usage = match kind {
+            IdKind::Likely => &self.usage,
+            IdKind::MayBeNumber => &self.usage_of_numbers,
+        };
+        cache.find(registry, id, &mut usage.borrow_mut())
     }
 }

@@ -1,6 +1,8 @@
 //! Searches records for a plain text, in any case and in any spelling of JSON. No pattern or script of a user is run.
 
-use super::decoder::{RecordDecoder, RecordPart};
+use formats::decoder::RecordPart;
+
+use super::decoder::RecordDecoder;
 use super::json_spelling::{Backslash, JsonSpelling, is_punctuation};
 use super::shown_record::WebConsoleFetchedRecord;
 use crate::error::{WebConsoleApiResult, bad_request};

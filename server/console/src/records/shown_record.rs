@@ -1,11 +1,11 @@
 //! The part of a record that a page shows.
 
+use formats::decoder::{Decoding, RecordPart, is_printable};
 use protocol::batch::{BatchHeader, Compression, RecordHeaders, TimestampType};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::WebConsoleRecordQuery;
-use super::decoder::{Decoding, RecordPart};
 use super::transactions::TransactionOutcome;
 use crate::response::long_as_text;
 
@@ -176,7 +176,10 @@ impl ShownPart {
         part: RecordPart,
         query: &WebConsoleRecordQuery,
     ) -> Option<ShownPart> {
-        let (bytes, bytes_max) = (part.of(record)?, query.shown.field_bytes_max);
+        let (bytes, bytes_max) = (
+            part.of(record.key, record.value)?,
+            query.shown.field_bytes_max,
+        );
         let hint = query.decoder.hint(record, part);
         let decode = || Box::new(query.decoder.decode(part, bytes, hint, bytes_max));
         Some(ShownPart {
@@ -244,11 +247,6 @@ impl WebConsoleTruncatedRecordField {
             "isTruncated": self.first.len() < self.size,
         })
     }
-}
-
-/// Whether it has no control characters other than blanks. A number such as 00 00 00 01 is valid UTF-8.
-pub fn is_printable(text: &str) -> bool {
-    !text.contains(|char: char| char.is_control() && !matches!(char, '\t' | '\n' | '\r'))
 }
 
 #[cfg(test)]

@@ -21,11 +21,15 @@ const REASON_BYTES_MAX: usize = 400;
 /// A syntax tree may take a hundred times the size of its text, so there is one at a time.
 static PARSE_TURN: Mutex<()> = Mutex::new(());
 
+/// A schema of the registry.
 pub struct LoadedSchema {
+    /// With all that it refers to.
     pub schema: Arc<Schema>,
+    /// The size of the responses.
     pub text_bytes: usize,
 }
 
+/// Why a schema was not loaded.
 pub enum LoadError {
     /// The schema is absent or cannot be used.
     Schema(String),
