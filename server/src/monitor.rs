@@ -6,16 +6,18 @@
 //! 3. The `*_samples` modules and `consumer_lag` turn the copies into samples.
 //!
 //! Invariant: a scrape waits for no disk and for no other process. What needs those is fetched by timers
-//! (`disk_space`, `leader_offsets`), which run only if the node has an HTTP port.
+//! (`disk_space`, `lag_rounds`). Another timer, `traffic`, computes the rates that `chiplog top` and the console show.
 
 mod cluster_samples;
 mod console_listener;
 mod consumer_lag;
 mod coordinator_samples;
 mod disk_space;
+mod group_progress;
 mod hosted_replicas;
 mod kafka_exporter_samples;
 mod kraft_samples;
+mod lag_rounds;
 mod leader_offsets;
 mod metadata_source;
 mod node_status;
@@ -29,6 +31,8 @@ mod share_lag;
 mod tiered_probe;
 mod tiered_samples;
 mod tiered_state;
+mod traffic;
+mod write_times;
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};

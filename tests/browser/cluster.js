@@ -43,13 +43,15 @@ if (state === "traffic") {
     assert.equal(await page.locator(".plot canvas").count(), 3);
     await screenshots("overview");
     await page.locator(".plot canvas").first().hover({ force: true });
-    await shows(/Produce latency \d\d:\d\d:\d\d/);
+    await shows(/Produce latency, slowest broker \d\d:\d\d:\d\d/);
     await page.mouse.move(0, 0);
   });
 
   browserTest("the pages show three brokers and their clients", async () => {
     await open("/metrics", /Busiest shard [\d.]+%/);
     await screenshots("metrics");
+    await open("/traffic/partitions", "page-views");
+    await screenshots("traffic");
     await open("/brokers", "zone-3 In sync Yes", "1–3 of 3");
     await screenshots("brokers");
     await open("/topics", "page-views Healthy 12 3");

@@ -6,6 +6,7 @@ import { browserTest, open, page } from "./chromium.js";
 const PAGES = [
   ["/", /10,0\d\d partitions.*topic-.*group-/],
   ["/metrics", "Connections"],
+  ["/traffic/shards", "shard 0"],
   ["/brokers", "In sync"],
   ["/brokers/0", "Online"],
   ["/topics", "1–50 of 901"],

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import {
   browserTest,
   click,
+  columnBegins,
   consoleUrl,
   HOSTILE_NAME,
   open,
@@ -73,6 +74,8 @@ browserTest("a user without Read sees no record, also not one that was shown bef
   await open("/topics", "salaries Healthy", "1–1 of 1");
   assert.equal(await page.locator("main .good").count(), 0, "bob cannot see a disk that fails");
   await open("/", "Healthy, partly checked", "are not checked");
+  await open("/traffic/users", "Other users and their client ids are hidden", "1–1 of 1");
+  await columnBegins("users", "User", ["bob"]);
   await open("/topics/unlisted", "Not allowed");
   await open("/acls", "Not allowed");
 });

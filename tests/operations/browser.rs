@@ -4,6 +4,7 @@ mod changes;
 mod faults;
 mod long;
 mod shop_traffic;
+mod traffic;
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -9,6 +9,7 @@ mod hosts;
 mod lists;
 mod monitoring_login;
 mod records;
+mod traffic;
 
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::node::{Node, Setup};
@@ -19,6 +20,7 @@ use serde_json::{Value, json};
 use crate::http::{HttpTestClient, HttpTestResponse, with_http_port};
 
 const WRITES: (&str, &str) = ("chiplog.console.write.enable", "true");
+const QUICK_ROUNDS: (&str, &str) = ("chiplog.metrics.consumer.lag.interval.ms", "100");
 const SESSION_KEY: &str = "X-Chiplog-Session-Key";
 const HOSTILE: &str = "<img src=x onerror=alert(1)>";
 

@@ -7,6 +7,7 @@ mod like_kafka;
 mod pty;
 mod terminal;
 mod tokens;
+mod top;
 
 use std::fs;
 

@@ -254,6 +254,7 @@ const SERVER_PARTS: &[(&str, &[&str])] = &[
             "directories",
             "quota",
             "state",
+            "traffic",
         ],
     ),
     (

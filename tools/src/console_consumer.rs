@@ -2,7 +2,7 @@
 //! it joins that group and commits the offsets of printed records; otherwise it reads all
 //! partitions.
 
-mod fetcher;
+pub mod fetcher;
 pub mod formatter;
 mod internal_records;
 mod membership;

@@ -4,6 +4,7 @@
 mod delete;
 mod describe;
 mod list;
+mod rates;
 mod reset;
 
 use std::io::Write;
@@ -35,6 +36,9 @@ pub struct ConsumerGroupCommandOptions {
     /// With --list the types of all groups, or only groups of these types.
     #[arg(long = "type", num_args = 0..=1, default_missing_value = "")]
     kind: Option<String>,
+    /// With --describe, also the lag in seconds, the rates of writing and reading, and the time to catch up.
+    #[arg(long, requires = "describe", conflicts_with_all = ["members", "state", "list", "delete", "reset_offsets", "delete_offsets"])]
+    rates: bool,
     /// The timeout of each request to the cluster, in milliseconds.
     #[arg(long, value_name = "timeout (ms)", default_value_t = 5000)]
     timeout: u64,
@@ -52,7 +56,7 @@ pub fn run(options: &ConsumerGroupCommandOptions) -> ExitCode {
         if groups.list {
             list::list(client, options, out)
         } else if groups.describe {
-            describe::describe(client, groups, out)
+            describe::describe(client, options, out)
         } else if groups.delete {
             delete::delete_groups(client, groups, out)
         } else if groups.reset_offsets {

@@ -5,6 +5,7 @@ mod bench;
 mod broker_api_versions;
 mod clock;
 mod cluster;
+mod cluster_traffic;
 mod completion;
 mod configs;
 mod connection_options;
@@ -41,6 +42,7 @@ mod streams_groups;
 mod table;
 mod tiered;
 mod tool_error;
+mod top;
 mod topic_filter;
 mod topics;
 mod transactions;
@@ -149,6 +151,8 @@ enum TopLevelSubcommand {
     /// Print brokers, leaders, and how far replicas are behind; or the cluster's id or endpoints, or unregister a broker, as
     /// kafka-cluster does.
     Cluster(cluster::ClusterCommandOptions),
+    /// Show who loads the cluster, and how far its groups are behind.
+    Top(Box<top::TopOptions>),
     /// Check whether a broker is live, ready, in sync or safe to stop.
     Health(health::HealthCommandOptions),
     /// Rebuild a lost or restored ZooKeeper from the logs of the stopped brokers.
@@ -198,6 +202,7 @@ pub fn run() -> ExitCode {
             | TopLevelSubcommand::ConsoleConsumer(_)
             | TopLevelSubcommand::ConsoleShareConsumer(_)
             | TopLevelSubcommand::ConsoleProducer(_)
+            | TopLevelSubcommand::Top(_)
     ) || matches!(&command, TopLevelSubcommand::Bench(it) if it.catches_signals());
     if !catches_signals && let Err(error) = interrupt::end_at_once() {
         note!("WARN Signals may not end this command: {error}");
@@ -237,6 +242,7 @@ pub fn run() -> ExitCode {
         TopLevelSubcommand::BrokerApiVersions(options) => {
             run_tool(broker_api_versions::run, &options)
         }
+        TopLevelSubcommand::Top(options) => top::run(&options),
         TopLevelSubcommand::Health(options) => health::run(&options),
         TopLevelSubcommand::RecoverZookeeper(options) => recover_zookeeper::run(options),
         TopLevelSubcommand::Bench(bench) => bench::run(bench),

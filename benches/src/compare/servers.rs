@@ -52,8 +52,10 @@ impl<'a> Servers<'a> {
             let ((key_store, certificate), address) = (create_certificate(&dir)?, free_address()?);
             setup.tls_listener = Some(address);
             setup.settings += &format!(
-                "ssl.keystore.type=PEM\nssl.keystore.location={}\nssl.cipher.suites={CIPHER_SUITE}\n",
-                key_store.display()
+                "ssl.keystore.type=PEM\nssl.keystore.location={}\nssl.cipher.suites={CIPHER_SUITE}\n\
+                 ssl.truststore.type=PEM\nssl.truststore.location={}\n",
+                key_store.display(),
+                certificate.display()
             );
             tls = Some((address, certificate));
         }

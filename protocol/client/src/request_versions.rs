@@ -147,7 +147,7 @@ exchanges! {
     delete_topics::DeleteTopicsRequest<'_> => DeleteTopicsResponse<'static>, DeleteTopics, 1..=5;
     describe_acls::DescribeAclsRequest<'_> => DescribeAclsResponse<'static>, DescribeAcls, 1..=3;
     describe_client_quotas::DescribeClientQuotasRequest<'_> => DescribeClientQuotasResponse<'static>, DescribeClientQuotas, 0..=1;
-    describe_cluster::DescribeClusterRequest => DescribeClusterResponse<'static>, DescribeCluster, 0..=1;
+    describe_cluster::DescribeClusterRequest<'_> => DescribeClusterResponse<'static>, DescribeCluster, 0..=1;
     describe_configs::DescribeConfigsRequest<'_> => DescribeConfigsResponse<'static>, DescribeConfigs, 1..=4;
     describe_delegation_token::DescribeDelegationTokenRequest<'_> => DescribeDelegationTokenResponse<'static>, DescribeDelegationToken, 0..=3;
     describe_groups::DescribeGroupsRequest<'_> => DescribeGroupsResponse<'static>, DescribeGroups, 0..=5;

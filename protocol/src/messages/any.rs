@@ -134,7 +134,7 @@ pub enum AnyRequest<'a> {
     /// `FetchSnapshot`.
     FetchSnapshot(fetch_snapshot::FetchSnapshotRequest<'a>),
     /// `DescribeCluster`.
-    DescribeCluster(describe_cluster::DescribeClusterRequest),
+    DescribeCluster(describe_cluster::DescribeClusterRequest<'a>),
     /// `DescribeProducers`.
     DescribeProducers(describe_producers::DescribeProducersRequest<'a>),
     /// `BrokerRegistration`.
@@ -626,7 +626,9 @@ ApiKey::UnregisterController => unregister_controller::UnregisterControllerReque
             AnyRequest::UpdateFeatures(message) => AnyRequest::UpdateFeatures(message.into_owned()),
             AnyRequest::Envelope(message) => AnyRequest::Envelope(message.into_owned()),
             AnyRequest::FetchSnapshot(message) => AnyRequest::FetchSnapshot(message.into_owned()),
-            AnyRequest::DescribeCluster(message) => AnyRequest::DescribeCluster(message),
+            AnyRequest::DescribeCluster(message) => {
+                AnyRequest::DescribeCluster(message.into_owned())
+            }
             AnyRequest::DescribeProducers(message) => {
                 AnyRequest::DescribeProducers(message.into_owned())
             }

@@ -12,26 +12,29 @@ use std::borrow::Cow;
 
 /// The request of API 60, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
-pub struct DescribeClusterRequest {
+pub struct DescribeClusterRequest<'a> {
     /// Versions 0 to 2.
     pub include_cluster_authorized_operations: bool,
     /// Versions 1 to 2; default 1.
     pub endpoint_type: i8,
     /// Version 2.
     pub include_fenced_brokers: bool,
+    /// Versions 0 to 2 as tag 10000.
+    pub chiplog_query: Cow<'a, [u8]>,
 }
 
-impl Default for DescribeClusterRequest {
+impl Default for DescribeClusterRequest<'_> {
     fn default() -> Self {
         Self {
             include_cluster_authorized_operations: false,
             endpoint_type: 1,
             include_fenced_brokers: false,
+            chiplog_query: Cow::default(),
         }
     }
 }
 
-impl DescribeClusterRequest {
+impl<'a> DescribeClusterRequest<'a> {
     /// The API.
     pub const KEY: ApiKey = ApiKey::DescribeCluster;
     /// The first version there is.
@@ -40,7 +43,7 @@ impl DescribeClusterRequest {
     pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -59,15 +62,33 @@ impl DescribeClusterRequest {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
+    /// The same, not borrowed from the frame.
+    pub fn into_owned(self) -> DescribeClusterRequest<'static> {
+        DescribeClusterRequest {
+            include_cluster_authorized_operations: self.include_cluster_authorized_operations,
+            endpoint_type: self.endpoint_type,
+            include_fenced_brokers: self.include_fenced_brokers,
+            chiplog_query: owned::bytes(self.chiplog_query),
+        }
+    }
+
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let include_cluster_authorized_operations = d.bool();
         let endpoint_type = if version >= 1 { d.i8() } else { 1 };
         let include_fenced_brokers = if version >= 2 { d.bool() } else { false };
-        d.skip_tags();
+        let mut chiplog_query = Cow::default();
+        let mut tags = d.tags();
+        while let Some(tag) = d.next_tag(&mut tags) {
+            match tag {
+                10000 => chiplog_query = d.bytes(),
+                _ => d.skip_tag(&tags),
+            }
+        }
         Self {
             include_cluster_authorized_operations,
             endpoint_type,
             include_fenced_brokers,
+            chiplog_query,
         }
     }
 
@@ -83,7 +104,15 @@ impl DescribeClusterRequest {
         } else if self.include_fenced_brokers {
             e.not_in_version("include_fenced_brokers", version);
         }
-        e.no_tags();
+        if e.is_flexible() {
+            let mut tags = e.begin_tags();
+            if !self.chiplog_query.is_empty() {
+                let tag = e.begin_tag(&mut tags, 10000);
+                e.bytes(&self.chiplog_query);
+                e.end_tag(tag);
+            }
+            e.end_tags(tags);
+        }
     }
 }
 
@@ -112,6 +141,8 @@ pub struct DescribeClusterResponse<'a> {
     pub chiplog_delay_us: i32,
     /// Versions 0 to 2 as tag 10011.
     pub chiplog_others_delay_us: i32,
+    /// Versions 0 to 2 as tag 10012.
+    pub chiplog_report: Cow<'a, [u8]>,
 }
 
 impl Default for DescribeClusterResponse<'_> {
@@ -128,6 +159,7 @@ impl Default for DescribeClusterResponse<'_> {
             chiplog_demoted: -1,
             chiplog_delay_us: 0,
             chiplog_others_delay_us: 0,
+            chiplog_report: Cow::default(),
         }
     }
 }
@@ -181,6 +213,7 @@ impl<'a> DescribeClusterResponse<'a> {
             chiplog_demoted: self.chiplog_demoted,
             chiplog_delay_us: self.chiplog_delay_us,
             chiplog_others_delay_us: self.chiplog_others_delay_us,
+            chiplog_report: owned::bytes(self.chiplog_report),
         }
     }
 
@@ -196,12 +229,14 @@ impl<'a> DescribeClusterResponse<'a> {
         let mut chiplog_demoted = -1;
         let mut chiplog_delay_us = 0;
         let mut chiplog_others_delay_us = 0;
+        let mut chiplog_report = Cow::default();
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
                 10009 => chiplog_demoted = d.i32(),
                 10010 => chiplog_delay_us = d.i32(),
                 10011 => chiplog_others_delay_us = d.i32(),
+                10012 => chiplog_report = d.bytes(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -217,6 +252,7 @@ impl<'a> DescribeClusterResponse<'a> {
             chiplog_demoted,
             chiplog_delay_us,
             chiplog_others_delay_us,
+            chiplog_report,
         }
     }
 
@@ -249,6 +285,11 @@ impl<'a> DescribeClusterResponse<'a> {
             if self.chiplog_others_delay_us != 0 {
                 let tag = e.begin_tag(&mut tags, 10011);
                 e.i32(self.chiplog_others_delay_us);
+                e.end_tag(tag);
+            }
+            if !self.chiplog_report.is_empty() {
+                let tag = e.begin_tag(&mut tags, 10012);
+                e.bytes(&self.chiplog_report);
                 e.end_tag(tag);
             }
             e.end_tags(tags);
@@ -288,6 +329,11 @@ impl<'a> DescribeClusterResponse<'a> {
             if self.chiplog_others_delay_us != 0 {
                 let tag = e.begin_tag(&mut tags, 10011);
                 e.i32(self.chiplog_others_delay_us);
+                e.end_tag(tag);
+            }
+            if !self.chiplog_report.is_empty() {
+                let tag = e.begin_tag(&mut tags, 10012);
+                e.bytes(&self.chiplog_report);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

@@ -24,9 +24,9 @@ pub struct EnvelopeRequest<'a> {
 impl Default for EnvelopeRequest<'_> {
     fn default() -> Self {
         Self {
-            request_data: Cow::Borrowed(&[]),
-            request_principal: Some(Cow::Borrowed(&[])),
-            client_host_address: Cow::Borrowed(&[]),
+            request_data: Cow::default(),
+            request_principal: Some(Cow::default()),
+            client_host_address: Cow::default(),
         }
     }
 }

@@ -82,7 +82,7 @@ impl Default for SaslAuthenticateResponse<'_> {
         Self {
             error_code: 0,
             error_message: Some(Cow::Borrowed("")),
-            auth_bytes: Cow::Borrowed(&[]),
+            auth_bytes: Cow::default(),
             session_lifetime_ms: 0,
         }
     }

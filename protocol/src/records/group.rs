@@ -1339,8 +1339,8 @@ impl Default for MemberMetadata<'_> {
             client_host: Cow::Borrowed(""),
             rebalance_timeout: -1,
             session_timeout: 0,
-            subscription: Cow::Borrowed(&[]),
-            assignment: Cow::Borrowed(&[]),
+            subscription: Cow::default(),
+            assignment: Cow::default(),
         }
     }
 }

@@ -85,6 +85,8 @@ pub struct ClientConnection {
     /// What the task that reads gets from the shard that served the connection before.
     reader_state: Cell<Option<ReaderState>>,
     throttle: ConnectionThrottle,
+    /// Those of its last request.
+    traffic: RefCell<Option<Rc<node::traffic::ClientCounters>>>,
     /// Set by its first ShareFetch.
     share_id: Cell<Option<ConnectionId>>,
     /// `None` once the connection has ended here. Its requests may hold it for longer.
@@ -161,6 +163,7 @@ impl ClientConnection {
             reader_state: Cell::new(None),
             share_id: Cell::new(None),
             throttle: ConnectionThrottle::default(),
+            traffic: RefCell::default(),
             counted: RefCell::new(Some(counted)),
             closed: LocalNotify::new(),
             ended: LocalNotify::new(),

@@ -72,6 +72,7 @@ use replica_metrics::Reassignment;
 use replication::ReplicaRole;
 use ring::event::LocalNotify;
 use stalled_disk::DiskOperations;
+use status::traffic::Traffic;
 use task_states::{Cleaner, Flusher, Writer};
 use throttled_replicas::ReplicaThrottleFlags;
 use waiting_fetches::WaitingFetches;
@@ -103,6 +104,10 @@ pub struct AppendOutcome {
     pub log_start_offset: Offset,
     /// How long the append has waited for replicas, and for the verification of its transaction.
     pub remote_time_us: u32,
+    /// The received size of what was appended, and the number of its records. Both are 0 for a duplicate, and stay
+    /// after an error that leaves the batches in the log.
+    pub bytes: u32,
+    pub records: u32,
 }
 
 /// Details of a rejection in addition to the error code.
@@ -123,6 +128,18 @@ impl AppendOutcome {
             log_append_time: TimestampMs(-1),
             log_start_offset: Offset(-1),
             remote_time_us: 0,
+            bytes: 0,
+            records: 0,
+        }
+    }
+
+    /// What the append counts for its partition and for its client.
+    pub fn traffic(&self) -> Traffic {
+        Traffic {
+            bytes_in: self.bytes.into(),
+            records_in: self.records.into(),
+            requests: 1.0,
+            ..Traffic::default()
         }
     }
 
@@ -291,7 +308,7 @@ impl Partition {
             flush_timer: false,
             moving: false,
             unflushed: UnflushedWrites::default(),
-            appends: PendingAppends::new(counters.clone()),
+            appends: PendingAppends::new(key, counters.clone()),
             fetches: WaitingFetches::default(),
         };
         let partition = Rc::new_cyclic(|this| Partition {

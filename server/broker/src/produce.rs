@@ -31,7 +31,7 @@ use protocol::messages::produce::{ProduceRequest, TopicProduceData, in_frame};
 use slab::Slab;
 
 use self::check::{Checker, Head};
-use self::respond::{Response, ResponseStep, partition_step};
+use self::respond::{Response, ResponseStep};
 use crate::authorizer::RequestAuthorizer;
 use crate::handlers::{ApiRow, Forwarding, Pass, RequestOrdering, Weight};
 use crate::partition::{AppendOutcome, AppendOutcomes};
@@ -176,8 +176,9 @@ impl Produces {
         );
         for data in &body.topic_data {
             steps.push(Step::Topic(Topic::of(data, data.name.to_string().into())));
-            let unknown = |part| partition_step(part, AppendOutcome::rejected(ErrorCode::None));
-            steps.extend(data.partition_data.iter().map(unknown));
+            let unknown =
+                |index| Step::Partition((index, AppendOutcome::rejected(ErrorCode::None)));
+            steps.extend(data.partition_data.iter().map(|it| unknown(it.index)));
             steps.push(Step::End);
         }
         self.waiting.borrow_mut().insert(Waiting {
@@ -193,7 +194,7 @@ impl Produces {
     fn complete(&self, shard: &Shard, place: Place, outcome: AppendOutcome) {
         let mut all = self.waiting.borrow_mut();
         let waiting = &mut all[place.key()];
-        let Step::Partition((.., slot)) = &mut waiting.steps[place.number()] else {
+        let Step::Partition((_, slot)) = &mut waiting.steps[place.number()] else {
             unreachable!("only partitions have outcomes")
         };
         *slot = outcome;

@@ -6,11 +6,14 @@ pub mod response_queue;
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use node::TopicIdPartition;
 use node::metrics::requests::{HandlerNotes, count_error_codes};
 use node::quota::request_quotas::QuotasOfRequest;
 use node::state::share_sessions::ConnectionId;
+use node::traffic::count_partition;
 use protocol::api::ApiKey;
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{DecodeError, EncodeError, EncodedFrame, WireDecoder, WireEncoder};
@@ -18,6 +21,7 @@ use ring::buffer::MemoryCharge;
 use ring::event::OneshotSender;
 use ring::net::Piece;
 use security::principal::KafkaPrincipal;
+use status::traffic::Traffic;
 
 use crate::shard::Shard;
 use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, MemoryPermit};
@@ -216,6 +220,26 @@ impl ApiRequest {
         encoder
     }
 
+    /// Counts a delay that a quota imposes, for the client.
+    pub fn count_throttling(&self, delay: Duration) {
+        self.metrics.add_traffic(Traffic {
+            throttle_ms: delay.as_secs_f64() * 1000.0,
+            ..Traffic::default()
+        });
+    }
+
+    /// Counts the records that the response has of a partition, for that and for the client.
+    pub fn count_sent(&self, key: TopicIdPartition, bytes: usize, records: f64) {
+        let traffic = Traffic {
+            bytes_out: bytes as f64,
+            records_out: records,
+            requests: 1.0,
+            ..Traffic::default()
+        };
+        self.metrics.add_traffic(traffic);
+        count_partition(key, traffic);
+    }
+
     /// Completes a response that [`ApiRequest::begin_response`] began.
     pub fn finish_response(&self, encoder: WireEncoder) -> RequestOutcome {
         self.finish_response_with_slices(encoder, no_slice)
@@ -232,6 +256,12 @@ impl ApiRequest {
         match encoder.status().and(fits.map(drop)) {
             Ok(()) => {
                 count_error_codes(self.api, encoder.error_codes());
+                let has_error = encoder.error_codes().iter().any(|it| !it.0.is_none());
+                self.metrics.add_traffic(Traffic {
+                    errors: has_error.into(),
+                    ..Traffic::default()
+                });
+                self.count_throttling(self.quotas.throttle_time());
                 Ok(EncodedResponse {
                     pieces: pieces(encoder.finish(), slice, self.permit.take()),
                     metrics: self.metrics.clone(),

@@ -140,10 +140,67 @@ interface ConfigEntryJson {
   isReadOnly: boolean;
 }
 
-interface MetricHistoryJson {
+interface MissingBrokerJson {
+  broker: number;
+  cause: "unsupported" | "starting" | "noResponse";
+  error: string | null;
+}
+
+/** A response with rates that the brokers have reported. */
+interface ReportedJson {
+  /** The brokers whose share it lacks. */
+  missing: MissingBrokerJson[];
+}
+
+interface MetricHistoryJson extends ReportedJson {
   intervalMs: number;
   times: number[];
+  /** The series `brokers` says how many of the reporting brokers have each point. */
   series: Record<string, (number | null)[]>;
+  reportingBrokers: number;
+}
+
+type TrafficTable = "brokers" | "shards" | "topics" | "partitions" | "clients" | "users";
+
+/** Per second. */
+interface RatesJson {
+  bytesIn: number;
+  bytesOut: number;
+  recordsIn: number;
+  recordsOut: number;
+  requests: number;
+  errors: number;
+  throttleMs: number;
+}
+
+interface TrafficJson extends ReportedJson {
+  /** The end of the interval. It and the total are null if no broker has reported. */
+  endMs: number | null;
+  intervalMs: number;
+  total: RatesJson | null;
+  rows: Record<TrafficTable, number>;
+  hidesOtherUsers: boolean;
+}
+
+/** It has the names of its table. A row of clients or users without names is the sum of those beyond the limit. */
+interface TrafficRowJson extends RatesJson {
+  broker?: number;
+  shard?: number;
+  topic?: string;
+  partition?: number;
+  user?: string;
+  clientId?: string;
+  busy?: number;
+}
+
+interface ProgressJson {
+  lagSeconds: number;
+  isLowerBound: boolean;
+  /** In records per second. */
+  writeRate: number;
+  readRate: number;
+  /** Null if the lag does not shrink. */
+  catchUpSeconds: number | null;
 }
 
 interface LagJson {
@@ -167,7 +224,7 @@ interface TopicJson extends LagJson {
   groups: number | null;
 }
 
-interface TopicDetailJson extends TopicJson {
+interface TopicDetailJson extends TopicJson, ReportedJson {
   id: string | null;
   cleanupPolicy: string | null;
   retentionMs: Int64Text | null;
@@ -219,16 +276,17 @@ interface GroupJson extends LagJson {
   members: number;
   topics: string[];
   topicCount: number;
+  progress: ProgressJson | null;
   /** These three are about the partitions of its topics, and those that store its state. */
   offline: number;
   underMinIsr: number;
   brokers: number[];
 }
 
-interface GroupDetailJson extends GroupJson {
+interface GroupDetailJson extends GroupJson, ReportedJson {
   assignor: string;
   offsetsDigest: string;
-  lagByTopic: ({ topic: string; partitions: number } & LagJson)[];
+  lagByTopic: ({ topic: string; partitions: number; progress: ProgressJson | null } & LagJson)[];
   warnings: string[];
 }
 
@@ -342,12 +400,14 @@ interface ApiGetResponses {
   broker: BrokerDetailJson;
   "broker/configs": ListPageJson<ConfigEntryJson>;
   history: MetricHistoryJson;
-  topics: ListPageJson<TopicJson>;
+  traffic: TrafficJson;
+  "traffic/rows": ListPageJson<TrafficRowJson> & ReportedJson;
+  topics: ListPageJson<TopicJson> & ReportedJson;
   topic: TopicDetailJson;
   "topic/configs": ListPageJson<ConfigEntryJson>;
   "topic/partitions": ListPageJson<PartitionJson>;
   "topic/tiering": ListPageJson<TieredPartitionJson>;
-  groups: ListPageJson<GroupJson>;
+  groups: ListPageJson<GroupJson> & ReportedJson;
   group: GroupDetailJson;
   "group/offsets": ListPageJson<GroupOffsetJson>;
   "group/members": ListPageJson<GroupMemberJson>;

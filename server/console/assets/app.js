@@ -27,6 +27,7 @@ import { quotasPage } from "./pages/quotas.js";
 import { reassignmentsPage } from "./pages/reassignments.js";
 import { topicPage } from "./pages/topic.js";
 import { topicsPage } from "./pages/topics.js";
+import { trafficPage } from "./pages/traffic.js";
 import { forgetShownTopic } from "./records/browser.js";
 import { onSessionKeyChange } from "./session-key.js";
 import { restoreTheme } from "./theme.js";
@@ -92,7 +93,9 @@ function pageFor(session) {
     case "":
       return overviewPage();
     case "metrics":
-      return metricsPage(session);
+      return metricsPage();
+    case "traffic":
+      return trafficPage(name);
     case "brokers":
       return name ? brokerPage(name, tab) : brokersPage();
     case "topics":

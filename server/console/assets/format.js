@@ -59,6 +59,11 @@ export function bytesPerSecond(value) {
   return value === null || value === undefined ? UNKNOWN : `${bytes(value)}/s`;
 }
 
+/** @param {OptionalNumber} value */
+export function perSecond(value) {
+  return value === null || value === undefined ? UNKNOWN : `${compact(value)}/s`;
+}
+
 /** @param {number} ms */
 export function latency(ms) {
   if (ms >= 1000) return `${THREE_DIGITS.format(ms / 1000)} s`;

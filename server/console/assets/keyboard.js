@@ -11,6 +11,7 @@ const SHORTCUTS = {
     ["Ctrl K", "Any topic, group or page"],
     ["g o", "Overview"],
     ["g m", "Metrics"],
+    ["g f", "Traffic"],
     ["g b", "Brokers"],
     ["g t", "Topics"],
     ["g g", "Groups"],

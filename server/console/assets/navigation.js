@@ -4,6 +4,7 @@
 export const SECTIONS = [
   { path: "", label: "Overview", icon: "overview", key: "o" },
   { path: "metrics", label: "Metrics", icon: "metrics", key: "m" },
+  { path: "traffic", label: "Traffic", icon: "traffic", key: "f" },
   { path: "brokers", label: "Brokers", icon: "broker", key: "b" },
   { path: "topics", label: "Topics", icon: "topic", key: "t" },
   { path: "groups", label: "Groups", icon: "group", key: "g" },

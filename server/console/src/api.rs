@@ -5,6 +5,7 @@ mod brokers;
 mod changes;
 mod configs;
 mod group_changes;
+mod group_progress;
 mod groups;
 mod health;
 mod login;
@@ -16,7 +17,9 @@ mod records;
 mod tiering;
 mod topic_changes;
 mod topics;
+mod traffic;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -64,7 +67,9 @@ const ROUTES: &[(&str, WebConsoleRouteAccessLevel, WebConsoleRouteHandler)] = &[
     ("broker", Metadata, Json(brokers::describe)),
     ("broker/configs", Metadata, Json(configs::of_broker)),
     ("quorum", Metadata, Json(quorum::describe)),
-    ("history", Metadata, Json(history)),
+    ("history", Metadata, Json(traffic::history)),
+    ("traffic", Metadata, Json(traffic::describe)),
+    ("traffic/rows", Metadata, Json(traffic::list)),
     ("topics", Metadata, Json(topics::list)),
     ("topic", Metadata, Json(topics::describe)),
     ("topic/partitions", Metadata, Json(topics::partitions)),
@@ -236,16 +241,6 @@ fn listener_of(
     listener.map_err(|error| WebConsoleApiErrorKind::Unavailable.because(error.to_string()))
 }
 
-fn history(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
-    let given = call.parameters(&["topic", "since"])?;
-    let since_ms = given.number("since", 0..=i64::MAX)?.unwrap_or(0);
-    let history = &call.console.history;
-    Ok(match given.text("topic") {
-        Some(name) => history.of_topic(&call.cluster.topic(name)?.name, since_ms),
-        None => history.of_node(since_ms),
-    })
-}
-
 impl WebConsoleCaller<'_> {
     fn check_records(&self) -> WebConsoleApiResult<()> {
         let text = match self.settings.records {
@@ -310,6 +305,18 @@ impl WebConsoleApiCall<'_> {
     fn image(&self) -> WebConsoleApiResult<Arc<MetadataImage>> {
         let missing = || WebConsoleApiErrorKind::Starting.because("The node has no metadata yet.");
         self.console.monitor.image().ok_or_else(missing)
+    }
+
+    /// The ids of the list of brokers, which has those that are down too.
+    fn known_brokers(&self) -> WebConsoleApiResult<BTreeSet<i32>> {
+        let image = self.image()?;
+        let mut ids = self.console.watch.brokers_down(&*self.console.monitor);
+        ids.insert(self.cluster.listener.node_id);
+        ids.extend(image.brokers().map(|it| it.id.0));
+        for (_, partition) in image.topics().flat_map(|it| it.partitions.iter()) {
+            ids.extend(partition.replicas.iter().map(|id| id.0));
+        }
+        Ok(ids)
     }
 
     fn body<T: DeserializeOwned>(&self) -> WebConsoleApiResult<T> {

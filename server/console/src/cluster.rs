@@ -15,6 +15,7 @@ pub mod probe;
 mod reassignments;
 mod replication_progress;
 mod snapshot_cache;
+mod traffic;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

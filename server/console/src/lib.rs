@@ -2,8 +2,7 @@
 //!
 //! A request passes `request_origin`, and is then a file (`assets`) or a row of `api`. The API is a Kafka
 //! client of the node's own cluster (`cluster`) with the login of its user (`sessions`), so brokers enforce
-//! their ACLs. Only the plots (`history`), the state of the quorum (`watch`), the verdicts on restarts and the state of
-//! tiering come from the node.
+//! their ACLs. Only the state of the quorum (`watch`), the verdicts on restarts and the state of tiering come from the node.
 //! Records are decoded with `schemas` from a registry, for which the node has its own credentials.
 //!
 //! Must not know sockets of HTTP or the node's shards. Calls block, and run on threads of the caller.
@@ -13,7 +12,6 @@ mod api;
 mod assets;
 mod cluster;
 mod error;
-mod history;
 mod login_attempts;
 mod paging;
 mod parameters;
@@ -28,7 +26,7 @@ mod watch;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use config::ServerConfig;
 use config::http::WebConsoleSettings;
@@ -38,7 +36,6 @@ use status::NodeStatus;
 
 use cluster::{WebConsoleSessionKafkaClient, WebConsoleTlsContextCache};
 use error::{WebConsoleApiError, WebConsoleApiErrorKind, WebConsoleApiResult};
-use history::WebConsoleTrafficHistory;
 use login_attempts::WebConsoleLoginRateLimiter;
 use repeated_changes::RecentChanges;
 use request_origin::WebConsoleBrowserAddress;
@@ -77,7 +74,6 @@ pub struct WebConsole {
     sessions: WebConsoleLoginSessionTable,
     login_attempts: WebConsoleLoginRateLimiter,
     tls: WebConsoleTlsContextCache,
-    history: WebConsoleTrafficHistory,
     recent_changes: RecentChanges,
     watch: ClusterWatch,
     schemas: Arc<SchemaCache>,
@@ -92,7 +88,6 @@ impl WebConsole {
             sessions: WebConsoleLoginSessionTable::default(),
             login_attempts: WebConsoleLoginRateLimiter::default(),
             tls: WebConsoleTlsContextCache::default(),
-            history: WebConsoleTrafficHistory::default(),
             recent_changes: RecentChanges::default(),
             watch: ClusterWatch::default(),
             schemas: Arc::default(),
@@ -112,8 +107,7 @@ impl WebConsole {
         }))
     }
 
-    /// Adds a point to the plots, notes the brokers, and ends logins and connections that are no longer used. Blocks until
-    /// the shards have responded.
+    /// Notes the brokers, and ends logins and connections that are no longer used.
     pub fn tick(&self) {
         let now = Instant::now();
         if let Some(settings) = &self.monitor.config().http.console {
@@ -124,7 +118,6 @@ impl WebConsole {
         }
         self.anonymous.release_expired(now);
         self.watch.brokers_down(&*self.monitor);
-        self.history.sample(&*self.monitor);
     }
 
     /// Whether metrics and probes show their names only after [`Self::check_monitoring_login`]. Does not block.
@@ -199,6 +192,12 @@ fn is_known_host(monitor: &dyn NodeStatus, host: &str) -> bool {
     let config = monitor.config();
     let mut configured = config.http.console.iter().flat_map(|it| &it.hosts);
     configured.any(|it| it == host) || monitor.is_own_host_name(host)
+}
+
+/// The wall clock in milliseconds since the epoch.
+fn now_ms() -> i64 {
+    let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)
 }
 
 fn log_refusal(path: &str, peer: &WebConsoleConnectionAddresses, error: &WebConsoleApiError) {

@@ -47,6 +47,11 @@ impl WebConsoleSortKey<'_> {
     pub fn count(count: usize) -> Self {
         Self::Number(i64::try_from(count).ok())
     }
+
+    /// Compares three decimals. Infinity is the largest number.
+    pub fn fraction(value: impl Into<Option<f64>>) -> Self {
+        Self::Number(value.into().map(|it| (it * 1000.0).ceil() as i64))
+    }
 }
 
 impl WebConsoleListPageQuery {

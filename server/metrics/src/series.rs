@@ -6,6 +6,7 @@
 
 mod dead_letters;
 mod journal;
+mod progress;
 mod shards;
 mod tiered;
 

@@ -1,4 +1,4 @@
-//! What all threads of a node share (`state`), its log directories, the counters of metrics and quotas, and the audit log.
+//! What all threads of a node share (`state`), its log directories, the counters of metrics, quotas and traffic, and the audit log.
 //!
 //! Must not know shards, connections or partitions' logs at work: the crate `broker` has those.
 
@@ -15,6 +15,7 @@ pub mod entropy;
 pub mod metrics;
 pub mod quota;
 pub mod state;
+pub mod traffic;
 
 pub use state::SharedNodeState;
 pub use state::partition_key::TopicIdPartition;

@@ -14,9 +14,9 @@ pub(crate) mod quota_usage;
 pub mod requests;
 mod samples;
 pub mod scalars;
+mod shard_totals;
 mod snapshot;
 pub mod topics;
-mod traffic_totals;
 pub mod turn_budget;
 mod windows;
 
@@ -29,9 +29,9 @@ use self::connections::ShardConnectionCounters;
 use self::quota_usage::ShardQuotaUsageCounters;
 use self::requests::ShardRequestCounters;
 pub use self::samples::add_samples;
+pub use self::shard_totals::ShardTotals;
 pub use self::snapshot::ShardCountersSnapshot;
 use self::topics::ShardTopicCounters;
-pub use self::traffic_totals::traffic_totals;
 use self::windows::{SlidingMetricWindow, WindowedDurationHistogram};
 
 /// The idle share is that of the last 30 to 60 s, as in Kafka.

@@ -22,12 +22,14 @@ pub mod offline;
 pub(crate) mod partition_key;
 pub mod partition_owners;
 pub(crate) mod published_metadata;
+pub mod recent_traffic;
 pub mod rejected_first_batches;
 pub mod remote_counters;
 pub mod remote_logs;
 pub mod replica_comparisons;
 pub mod shard_placement;
 pub mod share_sessions;
+pub(crate) mod traffic_history;
 pub mod uncompared_logs;
 mod waiters;
 
@@ -110,6 +112,7 @@ pub struct SharedNodeState {
     /// The memory that requests may use.
     pub memory_budget: NodeMemoryLimits,
     pub events: NodeReplicaEventCounters,
+    pub traffic: recent_traffic::RecentTraffic,
 }
 
 /// The address of a broker for the clients of one listener.
@@ -161,6 +164,7 @@ impl SharedNodeState {
             share_sessions: Default::default(),
             remote: None,
             retention: Default::default(),
+            traffic: Default::default(),
             console_tickets: Default::default(),
             events: NodeReplicaEventCounters::default(),
             config: Arc::new(config),

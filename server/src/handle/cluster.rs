@@ -6,6 +6,7 @@ pub(crate) mod api_versions;
 pub(crate) mod describe_cluster;
 pub(crate) mod describe_log_dirs;
 pub(crate) mod describe_quorum;
+mod describe_traffic;
 pub(crate) mod elect_leaders;
 pub(crate) mod envelope;
 pub(crate) mod leader_and_isr;

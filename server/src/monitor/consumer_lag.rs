@@ -36,7 +36,6 @@ struct GroupTopicLag {
 }
 
 impl<'a> ConsumedTopicHighWatermarks<'a> {
-    /// Also has the timer follow these topics from now on.
     pub fn find(
         node: &SharedNodeState,
         image: &'a MetadataImage,
@@ -52,10 +51,10 @@ impl<'a> ConsumedTopicHighWatermarks<'a> {
             topics.entry(topic).or_insert_with(existing);
         }
         let topics = || topics.values().copied().flatten();
-        let watched = remote.watch(topics(), Instant::now());
+        let (watched, now) = (remote.watched(), Instant::now());
         let interval = node.config.http.metrics.lag_refresh_interval;
         let of_topic = |topic: &'a TopicImage| {
-            let reported = |index: &PartitionIndex| watched.offset(topic.id, *index, interval);
+            let reported = |index: &PartitionIndex| watched.offset(topic.id, *index, now, interval);
             let mut offsets: Vec<_> = topic.partitions.keys().map(reported).collect();
             for replica in replicas.of_topic(&topic.name) {
                 let slot = usize::try_from(replica.index.0)
@@ -158,7 +157,7 @@ impl GroupTopicLag {
 }
 
 /// Each existing partition with a commit, its offset, and its lag if that is known. A negative offset is no commit.
-fn partition_lags<'a>(
+pub(super) fn partition_lags<'a>(
     commits: &'a GroupTopicCommittedOffsets,
     ends: &'a [Option<Offset>],
 ) -> impl Iterator<Item = (usize, Offset, Option<i64>)> {

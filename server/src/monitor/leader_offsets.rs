@@ -1,7 +1,6 @@
-//! Keeps the high watermarks of the partitions that other brokers lead, for the lag of this node's groups.
+//! Keeps the high watermarks of the topics that this node's groups consume, for their lag.
 //!
-//! A scrape names the topics in which it has found committed offsets, and a timer on the metadata shard asks
-//! their leaders from then on (`request_offsets`). So a node that is not scraped sends nothing.
+//! Each of the `lag_rounds` names those topics, and has their leaders asked: other brokers by `request_offsets`.
 
 mod request_offsets;
 
@@ -15,23 +14,22 @@ use std::time::{Duration, Instant};
 use broker::outbound::connection::BrokerConnection;
 use broker::shard::Shard;
 use controller::image::TopicImage;
+use node::TopicIdPartition;
 use node::metrics::turn_budget::ShardTaskYieldBudget;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
 
-use super::NodeHealthAndMetricsSource;
-
-/// Leaders are no longer asked once there has been no scrape for this long.
-const WATCHED_FOR: Duration = Duration::from_secs(15 * 60);
+/// A round goes on without the leaders that take longer.
+const AWAITED_FOR: Duration = Duration::from_secs(1);
 /// An offset is used for this long after its next refresh was due.
 const OVERDUE_MAX: Duration = Duration::from_secs(60);
 
-/// The offsets of other leaders, shared by scrapes and the timer. Locks are only held to copy a pointer.
+/// The offsets of the leaders, shared by scrapes and the timer. Locks are only held to copy a pointer.
 #[derive(Default)]
-pub(super) struct PeerBrokerHighWatermarkCache(Mutex<Option<Arc<PeerHighWatermarksByTopic>>>);
+pub(super) struct PeerBrokerHighWatermarkCache(Mutex<Arc<PeerHighWatermarksByTopic>>);
 
-/// The topics that the last scrape has needed.
+/// The topics that the last round has needed.
+#[derive(Default)]
 pub(super) struct PeerHighWatermarksByTopic {
-    scraped_at: Instant,
     topics: BTreeMap<Uuid, Arc<PeerBrokerTopicHighWatermarks>>,
 }
 
@@ -68,7 +66,7 @@ impl PeerBrokerHighWatermarkCache {
     ) -> Arc<PeerHighWatermarksByTopic> {
         let before = self.lock().clone();
         let entry = |topic: &TopicImage| {
-            let known = before.as_ref().and_then(|it| it.topics.get(&topic.id));
+            let known = before.topics.get(&topic.id);
             let offsets = match known {
                 Some(known) if known.partitions.len() == topic.partitions.len() => known.clone(),
                 known => Arc::new(PeerBrokerTopicHighWatermarks::new(
@@ -80,33 +78,45 @@ impl PeerBrokerHighWatermarkCache {
             (topic.id, offsets)
         };
         let watched = Arc::new(PeerHighWatermarksByTopic {
-            scraped_at: now,
             topics: topics.map(entry).collect(),
         });
-        *self.lock() = Some(watched.clone());
+        *self.lock() = watched.clone();
         watched
     }
 
-    fn watched(&self, now: Instant) -> Option<Arc<PeerHighWatermarksByTopic>> {
-        let watched = self.lock().clone();
-        watched.filter(|it| now.saturating_duration_since(it.scraped_at) < WATCHED_FOR)
+    pub fn watched(&self) -> Arc<PeerHighWatermarksByTopic> {
+        self.lock().clone()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Arc<PeerHighWatermarksByTopic>>> {
+    fn lock(&self) -> MutexGuard<'_, Arc<PeerHighWatermarksByTopic>> {
         self.0.lock().expect("lock poisoned")
     }
 }
 
 impl PeerHighWatermarksByTopic {
-    /// The offset that a partition's leader has reported, unless that is too long before the scrape.
+    /// The offset that a partition's leader has reported, unless that is too long ago.
     pub fn offset(
         &self,
         topic: Uuid,
         partition: PartitionIndex,
+        now: Instant,
         refresh_interval: Duration,
     ) -> Option<Offset> {
         let topic = self.topics.get(&topic)?;
-        topic.recent(partition, self.scraped_at, refresh_interval)
+        topic.recent(partition, now, refresh_interval)
+    }
+
+    /// Each topic's name, with its id and the offsets of its partitions.
+    pub fn all(
+        &self,
+        now: Instant,
+        refresh_interval: Duration,
+    ) -> impl Iterator<Item = (&str, (Uuid, Vec<Option<Offset>>))> {
+        self.topics.iter().map(move |(id, topic)| {
+            let indexes = (0..).map(PartitionIndex).take(topic.partitions.len());
+            let offsets = indexes.map(|it| topic.recent(it, now, refresh_interval));
+            (&*topic.name, (*id, offsets.collect()))
+        })
     }
 }
 
@@ -138,8 +148,7 @@ impl PeerBrokerTopicHighWatermarks {
         }
     }
 
-    /// Without a leader the high watermark does not move. An offset that is outdated already stays so: it may be
-    /// from before this node led the partition, or from before a long time without scrapes.
+    /// Without a leader the high watermark does not move. An offset that is outdated already stays so.
     fn on_leaderless(&self, partition: PartitionIndex, now: Instant, refresh_interval: Duration) {
         if let Some(offset) = self.recent(partition, now, refresh_interval) {
             self.set(partition, offset, now);
@@ -166,34 +175,57 @@ impl PeerBrokerTopicHighWatermarks {
 }
 
 /// The connection to each leader; `None` while a task uses or opens it.
-type LeaderConnections = RefCell<HashMap<BrokerId, Option<BrokerConnection>>>;
+pub(super) type LeaderConnections = RefCell<HashMap<BrokerId, Option<BrokerConnection>>>;
 
-/// Refreshes the watched offsets. It runs on the metadata shard of a broker in a cluster. Each leader has a task
-/// of its own, so one that does not respond delays no other.
-pub(super) async fn refresh_forever(shard: Rc<Shard>, monitor: Arc<NodeHealthAndMetricsSource>) {
-    let connections = Rc::<LeaderConnections>::default();
-    while !shard.is_stopping() {
-        let queries = match monitor.remote_offsets.watched(ring::timer::now()) {
-            Some(watched) => queries_by_leader(&shard, &watched).await,
-            None => HashMap::new(),
+/// Refreshes the watched offsets. Each other leader has a task of its own, so one that does not respond delays no other.
+pub(super) async fn refresh(
+    shard: &Rc<Shard>,
+    connections: &Rc<LeaderConnections>,
+    watched: &Arc<PeerHighWatermarksByTopic>,
+) {
+    let queries = queries_by_leader(shard, watched).await;
+    (connections.borrow_mut())
+        .retain(|leader, idle| idle.is_none() || queries.contains_key(leader));
+    let (deadline, mut tasks) = (ring::timer::now() + AWAITED_FOR, Vec::new());
+    for (leader, queries) in queries {
+        let connection = match connections.borrow_mut().insert(leader, None) {
+            Some(None) => continue, // The last round has not ended.
+            idle => idle.flatten(),
         };
-        connections
-            .borrow_mut()
-            .retain(|leader, idle| idle.is_none() || queries.contains_key(leader));
-        for (leader, queries) in queries {
-            let connection = match connections.borrow_mut().insert(leader, None) {
-                Some(None) => continue, // The last round has not ended.
-                idle => idle.flatten(),
+        let (shard, connections) = (shard.clone(), connections.clone());
+        let (done, task) = ring::event::oneshot();
+        tasks.push(task);
+        ring::spawn(async move {
+            match request_offsets::refresh(&shard, leader, connection, &queries).await {
+                Some(open) => connections.borrow_mut().insert(leader, Some(open)),
+                None => connections.borrow_mut().remove(&leader),
             };
-            let (shard, connections) = (shard.clone(), connections.clone());
-            ring::spawn(async move {
-                match request_offsets::refresh(&shard, leader, connection, &queries).await {
-                    Some(open) => connections.borrow_mut().insert(leader, Some(open)),
-                    None => connections.borrow_mut().remove(&leader),
-                };
-            });
+            done.send(());
+        });
+    }
+    if !watched.topics.is_empty() {
+        let watched = watched.clone();
+        (shard.on_all(async move |there| copy_own(&there, &watched).await)).await;
+    }
+    for task in tasks {
+        ring::event::first_of(task, ring::timer::sleep_until(deadline)).await;
+    }
+}
+
+/// Refreshes the partitions that this shard leads.
+async fn copy_own(shard: &Shard, watched: &PeerHighWatermarksByTopic) {
+    let mut budget = ShardTaskYieldBudget::begin();
+    for partition in shard.partitions() {
+        let TopicIdPartition {
+            topic_id,
+            partition: index,
+        } = partition.key;
+        if let Some(topic) = watched.topics.get(&topic_id)
+            && partition.leader().is_ok_and(|it| it.knows_committed())
+        {
+            topic.set(index, partition.high_watermark(), ring::timer::now());
         }
-        ring::timer::sleep(shard.config.http.metrics.lag_refresh_interval).await;
+        budget.spend().await;
     }
 }
 
@@ -257,10 +289,10 @@ mod tests {
         let (offsets, began) = (PeerBrokerHighWatermarkCache::default(), Instant::now());
         let found = |partitions, now| {
             let watched = offsets.watch([topic(partitions)].iter(), now);
-            [0, 1].map(|index| watched.offset(ID, PartitionIndex(index), INTERVAL))
+            [0, 1].map(|index| watched.offset(ID, PartitionIndex(index), now, INTERVAL))
         };
         assert_eq!(found(1, began), [None, None]);
-        offsets.watched(began).unwrap().topics[&ID].set(PartitionIndex(0), Offset(7), began);
+        offsets.watched().topics[&ID].set(PartitionIndex(0), Offset(7), began);
         let last = began + INTERVAL + OVERDUE_MAX;
         assert_eq!(found(2, last), [Some(Offset(7)), None]);
         assert_eq!(found(2, last + INTERVAL), [None, None]);
@@ -278,14 +310,5 @@ mod tests {
             offsets.recent(index, began + 3 * OVERDUE_MAX, INTERVAL)
         });
         assert_eq!(found, [None, Some(Offset(8))]);
-    }
-
-    #[test]
-    fn nothing_is_watched_without_scrapes() {
-        let (offsets, began) = (PeerBrokerHighWatermarkCache::default(), Instant::now());
-        assert!(offsets.watched(began).is_none());
-        offsets.watch([topic(1)].iter(), began);
-        assert!(offsets.watched(began).is_some());
-        assert!(offsets.watched(began + WATCHED_FOR).is_none());
     }
 }

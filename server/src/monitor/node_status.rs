@@ -18,8 +18,8 @@ use security::sasl::SaslMechanism;
 use security::tls::TlsServerContext;
 use status::{
     BrokerLifecycleState, MetadataSourceState, NodeMetadataNotCurrentError, NodeNotReadyReason,
-    NodeStatus, NodeTrafficTotals, ShardUnresponsiveError, StalledShard, StartupLogLoadProgress,
-    TieredPartition, WebConsoleKafkaListener, WebConsoleUnusableListenerError,
+    NodeStatus, ShardUnresponsiveError, StalledShard, StartupLogLoadProgress, TieredPartition,
+    WebConsoleKafkaListener, WebConsoleUnusableListenerError,
 };
 
 use super::NodeHealthAndMetricsSource;
@@ -125,10 +125,6 @@ impl NodeStatus for NodeHealthAndMetricsSource {
 
     fn scrape(&self) -> Result<MetricSamplesOfScrape, ShardUnresponsiveError> {
         Self::scrape(self)
-    }
-
-    fn traffic_totals(&self) -> Option<NodeTrafficTotals> {
-        Self::traffic_totals(self)
     }
 
     fn in_sync_report(&self) -> Result<BrokerInSyncReport, NodeMetadataNotCurrentError> {

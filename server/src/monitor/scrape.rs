@@ -22,8 +22,8 @@ use super::consumer_lag::ConsumedTopicHighWatermarks;
 use super::hosted_replicas::HostedReplicasForMetrics;
 use super::shard_snapshot::ShardStateMetricsSnapshot;
 use super::{
-    NodeHealthAndMetricsSource, coordinator_samples, disk_space, kafka_exporter_samples,
-    kraft_samples, leader_offsets, process_samples, replica_samples,
+    NodeHealthAndMetricsSource, coordinator_samples, disk_space, group_progress,
+    kafka_exporter_samples, kraft_samples, lag_rounds, process_samples, replica_samples, traffic,
 };
 
 impl NodeHealthAndMetricsSource {
@@ -56,26 +56,15 @@ impl NodeHealthAndMetricsSource {
         Ok(samples)
     }
 
-    pub(super) fn traffic_totals(&self) -> Option<status::NodeTrafficTotals> {
-        let task_of = |_| {
-            async |_: Rc<Shard>| {
-                ShardCountersSnapshot::take(&mut ShardTaskYieldBudget::begin()).await
-            }
-        };
-        let shards = self.run_on_shards(task_of).ok()?;
-        (!shards.is_empty()).then(|| shard_counters::traffic_totals(&shards))
-    }
-
-    /// Starts a shard's timers, if metrics are enabled.
+    /// Starts a shard's timers.
     pub(crate) fn start_timers(self: &Arc<Self>, shard: &Rc<Shard>) {
-        if !self.has_metrics.load(Ordering::Relaxed) {
+        if shard.id != METADATA_SHARD {
             return;
         }
-        if shard.id == METADATA_SHARD {
+        ring::spawn(traffic::sample_forever(shard.clone()));
+        ring::spawn(lag_rounds::run_forever(shard.clone(), self.clone()));
+        if self.has_metrics.load(Ordering::Relaxed) {
             disk_space::start(shard, self);
-            if shard.node.metadata_mode.has_other_brokers() {
-                ring::spawn(leader_offsets::refresh_forever(shard.clone(), self.clone()));
-            }
         }
     }
 
@@ -148,6 +137,7 @@ impl NodeHealthAndMetricsSource {
             ConsumedTopicHighWatermarks::find(node, &image, &all, &replicas, &self.remote_offsets);
         ends.add_samples(samples, settings, &groups);
         ends.add_share_samples(samples, &shared);
+        group_progress::add_samples(samples, &node.traffic.groups());
         samples.count_omitted(
             shards
                 .iter()

@@ -60,9 +60,28 @@ impl ShardStateMetricsSnapshot {
         keys: &[TopicIdPartition],
         budget: &mut ShardTaskYieldBudget,
     ) -> ShardStateMetricsSnapshot {
+        // Offsets come first. A consumer commits what is below the high watermark, which only grows afterwards.
+        let mut snapshot = Self::of_groups(shard).await;
+        snapshot.count_transactions(shard, budget).await;
+        snapshot.replicas.reserve(keys.len());
+        let fetchers = shard.service::<ReplicaFetcherManager>();
+        for key in keys {
+            let replica = shard.partition(key).and_then(|it| it.metrics_snapshot());
+            if replica.is_some_and(|it| it.leader.is_none()) {
+                snapshot.follower_lag_max = snapshot.follower_lag_max.max(fetchers.lag_of(key));
+            }
+            snapshot.replicas.push(replica);
+            budget.spend().await;
+        }
+        snapshot
+    }
+
+    /// Without the replicas and the transactions.
+    pub async fn of_groups(shard: &Rc<Shard>) -> ShardStateMetricsSnapshot {
+        let budget = &mut ShardTaskYieldBudget::begin();
         let fetchers = shard.service::<ReplicaFetcherManager>();
         let mut snapshot = ShardStateMetricsSnapshot {
-            replicas: Vec::with_capacity(keys.len()),
+            replicas: Vec::new(),
             follower_lag_max: 0,
             fetch_rate_min: fetchers.fetch_rate_min(),
             groups: GroupStateCountsAndOffsets::default(),
@@ -79,17 +98,7 @@ impl ShardStateMetricsSnapshot {
             transaction_loads: Vec::new(),
             zookeeper: zk_mode::client_statistics(shard),
         };
-        // Offsets come first. A consumer commits what is below the high watermark, which only grows afterwards.
         snapshot.copy_groups(shard, budget).await;
-        snapshot.count_transactions(shard, budget).await;
-        for key in keys {
-            let replica = shard.partition(key).and_then(|it| it.metrics_snapshot());
-            if replica.is_some_and(|it| it.leader.is_none()) {
-                snapshot.follower_lag_max = snapshot.follower_lag_max.max(fetchers.lag_of(key));
-            }
-            snapshot.replicas.push(replica);
-            budget.spend().await;
-        }
         snapshot
     }
 

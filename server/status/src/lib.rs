@@ -1,4 +1,5 @@
-//! What the HTTP port and the console know of a node: [`NodeStatus`], and the types that it returns.
+//! What the HTTP port and the console know of a node: [`NodeStatus`], and the types that it returns. `traffic` has what
+//! the console and the tools ask of each broker.
 //!
 //! Must not know the node's code, so that a change there does not rebuild them. The server's `monitor` implements the trait.
 
@@ -7,7 +8,7 @@ pub mod console_tickets;
 mod metadata_source;
 mod state;
 mod tiered;
-mod traffic;
+pub mod traffic;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -32,7 +33,6 @@ pub use state::{
     StalledShard, StartupLogLoadProgress,
 };
 pub use tiered::{CopyWait, TieredPartition};
-pub use traffic::{NodeTrafficTotals, TopicTrafficTotals};
 
 /// What brokers know the console by, also in their logs and quotas.
 pub const CONSOLE_CLIENT_ID: &str = "chiplog-console";
@@ -85,9 +85,6 @@ pub trait NodeStatus: Send + Sync {
     /// # Errors
     /// If a shard does not respond within 5 s.
     fn scrape(&self) -> Result<MetricSamplesOfScrape, ShardUnresponsiveError>;
-
-    /// The counters that the console plots; `None` unless all shards run and respond. Blocks.
-    fn traffic_totals(&self) -> Option<NodeTrafficTotals>;
 
     /// Whether the replicas of this node are in sync, except those that a reassignment is adding. Blocks.
     fn in_sync_report(&self) -> Result<BrokerInSyncReport, NodeMetadataNotCurrentError>;

@@ -17,13 +17,13 @@ const WRITE_ROUTES: [&str; 8] = [
     "group/delete",
 ];
 
-fn start_secured(settings: &[(&str, &str)]) -> (SecuredNode, WebConsoleApiTestClient) {
+pub(super) fn start_secured(settings: &[(&str, &str)]) -> (SecuredNode, WebConsoleApiTestClient) {
     let secured = SecuredNode::start(setup_with(settings));
     let api = WebConsoleApiTestClient::of(&secured.node);
     (secured, api)
 }
 
-fn login_of(user: &str) -> Value {
+pub(super) fn login_of(user: &str) -> Value {
     json!({ "username": user, "password": USER_PASSWORD })
 }
 
@@ -178,6 +178,7 @@ fn a_secured_node_asks_for_a_login_of_any_mechanism() {
         "topics",
         "groups",
         "history",
+        "traffic",
         "acls",
         "records?topic=alices",
     ] {

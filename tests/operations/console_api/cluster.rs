@@ -202,8 +202,12 @@ mod long {
         );
         assert_has(
             &alice.get("groups")["items"][0],
-            json!({ "coordinator": 1, "lag": "6" }),
+            json!({ "coordinator": 1, "lag": "6", "progress": null }),
         );
+        let of_kafka = json!([{ "broker": 1, "cause": "unsupported", "error": null }]);
+        for route in ["traffic", "history", "topics", "groups", "group?group=g"] {
+            alice.get_when(route, |it| it["missing"] == of_kafka);
+        }
         alice.post(
             "group/reset-offsets",
             json!({ "group": "g", "topic": "t", "to": "earliest" }),
@@ -213,7 +217,7 @@ mod long {
         let topic = alice.get("topic?topic=t");
         assert_has(
             &topic,
-            json!({ "records": "11", "lag": "11", "warnings": [] }),
+            json!({ "records": "11", "lag": "11", "bytesIn": null, "warnings": [] }),
         );
         assert!(topic["sizeBytes"].is_string(), "{topic}");
         assert_eq!(alice.get("reassignments")["total"], 0);

@@ -8,7 +8,7 @@ use super::*;
 
 /// The topic `jobs` has three records.
 fn start_with_jobs() -> (Node, WebConsoleApiTestClient) {
-    let node = Node::start_with(quick(setup_with(&[WRITES])));
+    let node = Node::start_with(quick(setup_with(&[WRITES, QUICK_ROUNDS])));
     let api = WebConsoleApiTestClient::of(&node);
     run_tool(
         &node,
@@ -44,6 +44,9 @@ fn a_share_group_lags_by_its_unfinished_records() {
         &api.get("group/offsets?group=workers")["items"][0],
         json!({ "committedOffset": "0", "endOffset": "3", "lag": "1", "members": 2 }),
     );
+    api.get_when("group?group=workers", |it| {
+        it["progress"]["lagSeconds"].as_f64() > Some(0.0)
+    });
     assert_eq!(
         api.column("group/members?group=workers", "partitions"),
         json!([1, 1])

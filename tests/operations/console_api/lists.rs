@@ -152,15 +152,19 @@ fn groups_have_their_members_and_lag() {
     assert_eq!(api.column("groups?state=empty", "name"), json!([".."]));
 
     let name = escaped(HOSTILE);
-    let by_topic = json!([
-        { "topic": "audit", "partitions": 1, "lag": "4", "recordsWithoutCommit": "0" },
-        { "topic": "orders", "partitions": 2, "lag": "4", "recordsWithoutCommit": "0" },
-    ]);
+    let by_topic = [
+        json!({ "partitions": 1, "lag": "4", "recordsWithoutCommit": "0" }),
+        json!({ "partitions": 2, "lag": "4", "recordsWithoutCommit": "0" }),
+    ];
     let group = api.get(&format!("group?group={name}"));
-    assert_has(
-        &group,
-        json!({ "assignor": "range", "lagByTopic": by_topic }),
+    assert_eq!(group["assignor"], "range");
+    assert_eq!(
+        column(&group["lagByTopic"], "topic"),
+        json!(["audit", "orders"])
     );
+    for (at, expected) in by_topic.into_iter().enumerate() {
+        assert_has(&group["lagByTopic"][at], expected);
+    }
     let offsets = &api.get(&format!("group/offsets?group={name}"))["items"];
     assert_eq!(column(offsets, "committedOffset"), json!(["6", "6", null]));
     assert_eq!(column(offsets, "endOffset"), json!(["10", "10", "0"]));
@@ -257,6 +261,12 @@ fn plots_have_the_traffic_of_the_node_and_of_a_topic() {
     };
     assert!(sum("history?topic=busy") >= of("bytesIn"));
     assert_eq!(sum("history?topic=idle"), 0.0);
+    assert_refused(
+        api.try_get("history?broker=9"),
+        404,
+        "not_found",
+        "broker 9",
+    );
     assert_eq!(
         api.get("history?since=9007199254740991")["times"],
         json!([])
@@ -271,6 +281,7 @@ fn bad_parameters_are_named() {
         ("topics?size=0", "size must be a whole number from 1 to 500"),
         ("topics?page=99999999999999999999", "page must be"),
         ("topics?sort=colour", "sort must be one of: name,"),
+        ("traffic/rows?by=colour", "by must be one of: brokers,"),
         ("topics?limit=1", "no parameter \"limit\""),
         ("topics?q=a&q=b", "q is given twice"),
         ("topics?internal=yes", "internal must be"),

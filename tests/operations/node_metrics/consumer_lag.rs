@@ -7,8 +7,9 @@ use chiplog_tests::secured_node::login_module;
 use chiplog_tests::share::dead_letters::{OPT_IN, TOPIC_NAME, UPGRADE};
 use chiplog_tests::share::{ACCEPT, REJECT, RELEASE, SharePartition, ShareSession};
 
-use super::{commit, monitored, produce, run, standalone, value, wait_for_values};
-use crate::metrics_page::MetricsPage;
+use super::{
+    commit, monitored, produce, run, standalone, value, wait_for_more_than, wait_for_values,
+};
 
 #[test]
 fn a_share_groups_lag_is_its_unfinished_records() {
@@ -75,6 +76,7 @@ fn dead_letters_are_counted_by_group() {
 fn lag_is_the_high_watermark_minus_the_commit() {
     let node = standalone(&[
         ("chiplog.metrics.consumer.lag", "partition"),
+        ("chiplog.metrics.consumer.lag.interval.ms", "100"),
         ("chiplog.metrics.kafka.exporter.names", "true"),
         ("offsets.topic.num.partitions", "2"),
     ]);
@@ -150,6 +152,16 @@ fn lag_is_the_high_watermark_minus_the_commit() {
         page.samples("chiplog_consumer_group_partition_lag").len(),
         2
     );
+    wait_for_more_than(&node, "chiplog_group_lag_seconds group=g topic=t", 0.0);
+    commit(&node, "g", "t", &[(0, 10)]);
+    wait_for_more_than(
+        &node,
+        "chiplog_group_read_records_per_second group=g topic=t",
+        0.0,
+    );
+    let caught_up =
+        ["lag", "catch_up"].map(|it| format!("chiplog_group_{it}_seconds group=g topic=t"));
+    wait_for_values(&node, &caught_up.each_ref().map(|it| (it.as_str(), 0)));
 
     run(&node, "topics --delete --topic t");
     let page = wait_for_values(&node, &[("controller:globaltopiccount", 1)]);
@@ -245,10 +257,6 @@ fn lag_follows_another_leader(kind: BrokerKind) {
             (unknown, 0),
         ]
     };
-    // The first scrape only names the topics for the timer.
-    let first = MetricsPage::of(&cluster[1]);
-    assert_eq!(value(&first, unknown), Some(2.0));
-    assert_eq!(first.samples("chiplog_consumer_group_lag").len(), 1);
     wait_for_values(&cluster[1], &lags(4));
     let denied = cluster[1].wait_for_line(&["this broker may not describe a topic"]);
     assert!(denied.contains("closed"), "{denied}");
@@ -257,6 +265,11 @@ fn lag_follows_another_leader(kind: BrokerKind) {
         cluster.produce(2, topic, &[b"one", b"more"]);
     }
     wait_for_values(&cluster[1], &lags(6));
+    wait_for_more_than(
+        &cluster[1],
+        "chiplog_group_written_records_per_second group=g topic=open",
+        0.0,
+    );
 
     cluster[2].stop();
     wait_for_values(&cluster[1], &[("controller:offlinepartitionscount", 2)]);

@@ -313,7 +313,7 @@ fn look_of_value(record: &RecordView<'_>, decoder: &FieldDecoder<'_>) -> Look {
 }
 
 /// The key as a search takes it, or its start and three dots.
-fn shown(key: &Key, decoder: &FieldDecoder<'_>) -> String {
+pub fn shown(key: &Key, decoder: &FieldDecoder<'_>) -> String {
     if key.prefix.len() < key.len {
         // The limit may have cut a character.
         let text = key.prefix.utf8_chunks().next().map_or("", |it| it.valid());

@@ -7,7 +7,8 @@ use std::io::Write;
 
 use serde_json::{Value, json};
 
-use super::KIND;
+use super::rates::Rates;
+use super::{ConsumerGroupCommandOptions, KIND};
 use crate::group_command::columns::{padded, partitions_text, width_of};
 use crate::group_command::{GroupOptions, print_error};
 use crate::java_order::{map_order, partition_hash};
@@ -33,11 +34,16 @@ struct DescribeGroupOffsetsRow {
 /// Describes the selected groups, sorted by id.
 pub fn describe(
     client: &mut ToolClusterClient,
-    options: &GroupOptions,
+    command: &ConsumerGroupCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
+    let options = &command.groups;
     let mut ids = KIND.chosen(client, options)?;
     ids.sort();
+    let rates = command
+        .rates
+        .then(|| Rates::ask(client, &ids))
+        .transpose()?;
     let mut groups: Vec<ConsumerGroupDescription> = Vec::new();
     let bar = ToolProgressBar::new(
         "Describing groups",
@@ -80,6 +86,11 @@ pub fn describe(
             match is_json {
                 true => described.push(offsets_json(group, &rows)),
                 false => print_offsets(group, &rows, options, out)?,
+            }
+            match (&rates, described.last_mut()) {
+                (Some(rates), Some(json)) => json["rates"] = rates.json(&group.id),
+                (Some(rates), None) if !rows.is_empty() => rates.print(&group.id, out)?,
+                _ => {}
             }
         }
     }

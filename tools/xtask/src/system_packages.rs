@@ -26,6 +26,7 @@ const FOR_CHECK: &[(&str, &str)] = &[
         "command -v kcat && find /usr/lib*/ -maxdepth 3 -name libgssapiv2.so | grep -q .",
         "kcat libsasl2-modules-gssapi-mit",
     ),
+    ("command -v tmux", "tmux"),
     ("command -v setcap", "libcap2-bin"),
     ("command -v patchelf", "patchelf"),
     (

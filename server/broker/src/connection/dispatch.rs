@@ -12,6 +12,8 @@ use bytes::Bytes;
 use logging::text::Quoted;
 use node::metrics::requests::{HandlerNotes, QueuedRequestTimes};
 use node::quota::connection_throttle::RequestAttributesForQuotas;
+use node::quota::request_quotas::is_between_brokers;
+use node::traffic::ClientCounters;
 use protocol::api::ApiKey;
 use protocol::messages::header::RequestHeader;
 use protocol::wire::WireDecoder;
@@ -116,7 +118,17 @@ impl Dispatcher {
             Err(reason) => return slot.close(reason),
         };
         let times = times.start(request.api, request.api_version);
-        let (response, quotas) = (PendingResponse { slot, times }, request.quotas.clone());
+        let client = (!is_between_brokers(request.api)).then(|| {
+            let client_id = head.header.client_id.as_deref().unwrap_or_default();
+            let last = &mut connection.traffic.borrow_mut();
+            ClientCounters::of(last, request.principal.name(), client_id)
+        });
+        let response = PendingResponse {
+            slot,
+            times,
+            client,
+        };
+        let quotas = request.quotas.clone();
         quotas.measure(&shard.quotas, || match head.api.pass {
             Some(Pass::Produce) if is_usual => self.produces.begin(shard, request, response),
             Some(Pass::Fetch) if is_usual && request.version() >= FORMAT_2_SINCE => {

@@ -8,6 +8,7 @@ use node::audit::minute::Direction;
 use node::metrics::scalars::ShardCounterKind;
 use node::metrics::topics::TopicCounterKind;
 use node::quota::request_quotas::FetchThrottleDecision;
+use node::traffic::count_partition_error;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::fetch::{
@@ -171,6 +172,13 @@ pub(super) fn write_read(
     } else if let Ok(route) = &session.topics[entry.topic as usize].route {
         route.counters.add(TopicCounterKind::BytesOut, bytes);
         audit::count(shard, request, &route.name, Direction::Read, bytes);
+        let key = entry.wanted.key;
+        if let Some(slice) = &read.slice {
+            let records = slice.records(entry.wanted.fetch_offset..read.upper_bound);
+            request.count_sent(key, read.bytes(), records);
+        } else if !read.error.is_none() && route.partition(shard, key.partition.0).is_ok() {
+            count_partition_error(key);
+        }
     }
     let is_deleted = || shard.route_by_id(entry.wanted.key.topic_id).is_none();
     if read.error == ErrorCode::NotLeaderOrFollower && is_deleted() {

@@ -11,8 +11,10 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use engine::append::LogAppendInfo;
+use node::TopicIdPartition;
 use node::metrics::scalars::{ShardGaugeGuard, ShardGaugeKind};
 use node::metrics::topics::{ProducedRecordSetSize, TopicCounters};
+use node::traffic::count_partition;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use replication::{AfterFetch, Leader};
@@ -25,6 +27,7 @@ use super::{Acks, AppendOutcome, DelayedProduce};
 const NEW_LEADER_WAIT_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct PendingAppends {
+    key: TopicIdPartition,
     counters: Rc<TopicCounters>,
     next_token: u64,
     /// In the order of the log's queue, each with its token there. A follower's have no size.
@@ -57,8 +60,9 @@ impl UncommittedAppend {
 }
 
 impl PendingAppends {
-    pub(super) fn new(counters: Rc<TopicCounters>) -> PendingAppends {
+    pub(super) fn new(key: TopicIdPartition, counters: Rc<TopicCounters>) -> PendingAppends {
         PendingAppends {
+            key,
             counters,
             next_token: 0,
             unwritten: VecDeque::new(),
@@ -111,26 +115,30 @@ impl PendingAppends {
             self.unwritten.clear(); // The next one gets the first place, which is in the cache.
         }
         assert_eq!(front, token, "results come in the order of the appends");
-        match (size, &result) {
-            (None, _) => {}
-            (Some(size), Ok(appended)) => {
-                let records = appended.last_offset - appended.first_offset + 1;
-                self.counters.on_appended(size, records.max(0) as u64);
-            }
-            (Some(size), Err(failed)) => self.counters.on_append_failed(size, failed.error),
+        if let (Some(size), Err(failed)) = (size, &result) {
+            self.counters.on_append_failed(size, failed.error);
         }
         let appended = match result {
             Ok(appended) => appended,
             Err(failed) => return completed.push((wait, failed)),
         };
-        let outcome = AppendOutcome {
+        let mut outcome = AppendOutcome {
             error: ErrorCode::None,
             details: None,
             base_offset: appended.first_offset,
             log_append_time: appended.log_append_time,
             log_start_offset: appended.log_start_offset,
             remote_time_us: 0,
+            bytes: size.map_or(0, ProducedRecordSetSize::bytes),
+            records: (appended.last_offset - appended.first_offset + 1).max(0) as u32,
         };
+        if let Some(size) = size {
+            self.counters.on_appended(size, outcome.records.into());
+            if appended.duplicate {
+                (outcome.bytes, outcome.records) = (0, 0);
+            }
+            count_partition(self.key, outcome.traffic());
+        }
         match (wait.acks, leader) {
             (Acks::None | Acks::Leader, _) => completed.push((wait, outcome)),
             (Acks::All, None) if self.rejected_by.is_none() => reject(wait, completed),

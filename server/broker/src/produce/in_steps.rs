@@ -6,7 +6,7 @@ use std::rc::Rc;
 use protocol::messages::produce::in_frame::{ProduceRequest, TopicProduceData};
 
 use super::check::{Checker, Head};
-use super::respond::{Response, partition_step};
+use super::respond::Response;
 use super::{Produces, Topic};
 use crate::authorizer::RequestAuthorizer;
 use crate::partition_walker::{PartitionWalker, Step, yield_between_steps};
@@ -76,7 +76,7 @@ pub async fn handle(
         for step in chunk.with_results(outcomes) {
             response.add(match step {
                 Step::Topic(topic) => Step::Topic(topic_of(topic)),
-                Step::Partition((part, outcome)) => partition_step(&part, outcome),
+                Step::Partition((part, outcome)) => Step::Partition((part.index, outcome)),
                 Step::End => Step::End,
             });
         }

@@ -10,11 +10,12 @@ use logging::text::Quoted;
 use node::TopicIdPartition;
 use node::audit::minute::Direction;
 use node::metrics::requests::count_error_codes;
+use node::traffic::count_partition_error;
 use protocol::error::{ErrorCode, ResponseErrorCodeCounts};
-use protocol::ids::{PartitionIndex, Uuid};
+use protocol::ids::Uuid;
 use protocol::messages::produce::{
-    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData,
-    PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
+    ProduceResponse, TopicProduceResponse,
 };
 use protocol::wire::WireEncoder;
 
@@ -28,16 +29,8 @@ use crate::shard::Shard;
 
 const LEADER_HINTS_SINCE: i16 = 10;
 
-/// The step of a partition has its index, the bytes of its batches, and its outcome.
-pub type ResponseStep<'a> = Step<Topic<'a>, (i32, u32, AppendOutcome)>;
-
-pub fn partition_step(
-    part: &PartitionProduceData<'_>,
-    outcome: AppendOutcome,
-) -> ResponseStep<'static> {
-    let batches = part.records.as_ref().and_then(|it| it.bytes());
-    Step::Partition((part.index, batches.map_or(0, |it| it.len() as u32), outcome))
-}
+/// The step of a partition has its index and its outcome.
+pub type ResponseStep<'a> = Step<Topic<'a>, (i32, AppendOutcome)>;
 
 /// A response that has the outcomes of some partitions.
 pub struct Response<'a> {
@@ -45,8 +38,8 @@ pub struct Response<'a> {
     shard: &'a Shard,
     /// The topic of the next partitions: its name or its id.
     topic: (Cow<'a, str>, Uuid),
-    /// The bytes that its partitions have accepted.
-    accepted_bytes: u64,
+    /// The bytes that its partitions have appended.
+    appended_bytes: u64,
     body: Body,
     leaders: LeaderHints,
 }
@@ -77,7 +70,7 @@ impl<'a> Response<'a> {
             request,
             shard,
             topic: (Cow::Borrowed(""), Uuid::ZERO),
-            accepted_bytes: 0,
+            appended_bytes: 0,
             body,
             leaders: LeaderHints::default(),
         }
@@ -87,17 +80,13 @@ impl<'a> Response<'a> {
         let mut leader = NO_HINT;
         match &step {
             Step::Topic(topic) => self.topic = (topic.name.clone(), topic.id),
-            Step::Partition((index, bytes, outcome)) => {
-                // After these errors the batches are in the leader's log.
-                if let ErrorCode::None
-                | ErrorCode::RequestTimedOut
-                | ErrorCode::NotEnoughReplicasAfterAppend = outcome.error
-                {
-                    self.accepted_bytes += u64::from(*bytes);
-                }
+            Step::Partition((index, outcome)) => {
                 let waited = Duration::from_micros(outcome.remote_time_us.into());
                 self.request.metrics.on_partition_waited(waited);
+                self.request.metrics.add_traffic(outcome.traffic());
+                self.appended_bytes += u64::from(outcome.bytes);
                 if outcome.error != ErrorCode::None {
+                    self.key(*index).into_iter().for_each(count_partition_error);
                     // No write has read the clock, whose latest reading ends the request's local time.
                     ring::timer::read_clock();
                     log_rejection(self.request, &self.topic_name(), *index, outcome);
@@ -105,16 +94,14 @@ impl<'a> Response<'a> {
                 }
             }
             Step::End => {
-                let (topic, bytes) = (
-                    (&*self.topic.0, self.topic.1),
-                    take(&mut self.accepted_bytes),
-                );
+                let topic = (&*self.topic.0, self.topic.1);
+                let bytes = take(&mut self.appended_bytes);
                 audit::count_by_id(self.shard, self.request, topic, Direction::Write, bytes);
             }
         }
         match (&mut self.body, step) {
             (Body::Encoded(encoder), step) => write(step, leader, encoder, self.request.version()),
-            (Body::Omitted(codes), Step::Partition((.., outcome))) => {
+            (Body::Omitted(codes), Step::Partition((_, outcome))) => {
                 codes.add(outcome.error.code())
             }
             (Body::Omitted(_), _) => {}
@@ -136,7 +123,9 @@ impl<'a> Response<'a> {
         };
         let Some((error, _)) = codes.iter().find(|(code, _)| !code.is_none()) else {
             request.quotas.exempt_time();
-            return Ok(EncodedResponse::new(Vec::new()));
+            request.count_throttling(request.quotas.throttle_time());
+            let (pieces, metrics) = (Vec::new(), request.metrics.clone());
+            return Ok(EncodedResponse { pieces, metrics });
         };
         // As in Kafka, the codes count although no response has them.
         count_error_codes(request.api, &codes);
@@ -151,9 +140,14 @@ impl<'a> Response<'a> {
         if error != ErrorCode::NotLeaderOrFollower || self.request.version() < LEADER_HINTS_SINCE {
             return None;
         }
-        let topic = self.shard.route_by_name(&self.topic_name())?;
-        let key = TopicIdPartition::new(topic.id, PartitionIndex(partition));
+        let key = self.key(partition)?;
         self.leaders.add(self.shard, self.request, key)
+    }
+
+    /// Of a partition of the present topic, if it exists.
+    fn key(&self, partition: i32) -> Option<TopicIdPartition> {
+        let topic = self.shard.route_by_name(&self.topic_name())?;
+        Some(topic.partition(self.shard, partition).ok()?.0)
     }
 
     /// The name of the present topic, or its id if that is unknown.
@@ -205,7 +199,7 @@ fn write(
             };
             response.begin_partition_responses(encoder, version, topic.partitions);
         }
-        Step::Partition((index, _, outcome)) => {
+        Step::Partition((index, outcome)) => {
             let details = outcome.details.map(|it| *it).unwrap_or_default();
             let response = PartitionProduceResponse {
                 index,

@@ -7,7 +7,9 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use node::metrics::requests::{CompletedRequestTimes, HandlerNotes, RunningRequestTimes};
+use node::traffic::ClientCounters;
 use ring::event::LocalNotify;
+use status::traffic::Traffic;
 
 use crate::request::{CloseReason, RequestOutcome};
 
@@ -40,6 +42,8 @@ pub struct ResponseSlot {
 pub struct PendingResponse {
     pub slot: ResponseSlot,
     pub times: RunningRequestTimes,
+    /// `None` if only brokers send such a request.
+    pub client: Option<Rc<ClientCounters>>,
 }
 
 impl ResponseQueue {
@@ -100,11 +104,18 @@ impl ResponseQueue {
 impl PendingResponse {
     /// Queues the outcome. The request is counted once that is sent.
     pub fn complete(self, outcome: RequestOutcome) {
-        let PendingResponse { mut slot, times } = self;
-        let times = match &outcome {
-            Ok(response) => times.complete(&response.metrics),
-            Err(_) => times.complete(&HandlerNotes::default()),
-        };
+        let (mut slot, closed) = (self.slot, HandlerNotes::default());
+        let notes = outcome.as_ref().map_or(&closed, |it| &it.metrics);
+        if let Some(client) = self.client.filter(|_| !notes.is_of_follower()) {
+            client.on_request(match outcome {
+                Ok(_) => notes.traffic(),
+                Err(_) => Traffic {
+                    errors: 1.0,
+                    ..Traffic::default()
+                },
+            });
+        }
+        let times = self.times.complete(notes);
         slot.put(outcome, Some(times));
     }
 

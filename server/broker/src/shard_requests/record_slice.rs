@@ -60,6 +60,22 @@ impl RecordSlice {
         }
     }
 
+    /// The number of offsets in a slice that begins with `readable`. If it ends before that or its segment does, the
+    /// number is estimated from its share of the bytes, so that no file is read.
+    pub fn records(&self, readable: Range<Offset>) -> f64 {
+        let (end, bytes) = match self {
+            Self::Tail(slice) => (readable.end, slice.available_bytes),
+            Self::File(slice) => (readable.end.min(slice.segment_end), slice.available_bytes),
+            Self::Buffer(bytes) => {
+                let last = SliceBatch::all(bytes).last();
+                let end = last.map_or(readable.start, |it| Offset(it.last_offset.0 + 1));
+                (end, self.len())
+            }
+        };
+        let share = f64::from(self.len()) / f64::from(bytes.max(self.len()).max(1));
+        (end - readable.start).max(0) as f64 * share
+    }
+
     /// See [`LogSlice::visit_batches`].
     pub async fn visit_batches(
         &self,

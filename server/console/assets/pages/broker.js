@@ -1,4 +1,4 @@
-// One broker: its log directories, what its stop would cost, and its settings.
+// One broker: its log directories, what its stop would cost, its plots and its settings.
 
 import { link } from "../address.js";
 import { h } from "../dom.js";
@@ -9,6 +9,7 @@ import { partitionColumns, partitionKey } from "../widgets/columns.js";
 import { configList } from "../widgets/config-list.js";
 import { tabs } from "../widgets/controls.js";
 import { badge, card, figureRow, muted, pageHeader, status } from "../widgets/figures.js";
+import { ALL_PLOTS, historyPlots, rangeChoice } from "../widgets/history-plots.js";
 import { banner, emptyState, noProblemState, whenLoaded } from "../widgets/states.js";
 import { listParameters, table } from "../widgets/table.js";
 import { brokerAddress, brokerHealth, brokerRoles, diskUse, stopVerdict } from "./brokers.js";
@@ -49,6 +50,7 @@ export function brokerPage(id, tab) {
           label: "Settings",
           content: () => configList(useApi("broker/configs", { id }, listParameters("changed"))),
         },
+        { path: "traffic", label: "Traffic", content: () => traffic(id) },
       ],
       tab,
       (path) => link(["brokers", id, path]),
@@ -58,6 +60,15 @@ export function brokerPage(id, tab) {
     trail: [{ label: "Brokers", href: link(["brokers"]) }, { label: `Broker ${id}` }],
     content,
   };
+}
+
+/** @param {string} broker */
+function traffic(broker) {
+  const shards = link(["traffic", "shards"], { q: `Broker ${broker},` });
+  return [
+    h("div.section-header", {}, h("a", { href: shards }, "Traffic by shard"), rangeChoice()),
+    historyPlots(ALL_PLOTS, { broker }),
+  ];
 }
 
 /** @param {BrokerDetailJson} broker */

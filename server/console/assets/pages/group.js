@@ -8,6 +8,7 @@ import { useApi, useLiveData } from "../live-data.js";
 import { countColumn, lagColumn, partitionColumns, partitionKey } from "../widgets/columns.js";
 import { button, filterSelect, tabs } from "../widgets/controls.js";
 import { card, figureRow, muted, nameLink, noCommitMark, pageHeader } from "../widgets/figures.js";
+import { missingProgress, PROGRESS_COLUMNS, progressFigures } from "../widgets/group-progress.js";
 import { plot } from "../widgets/plot.js";
 import { emptyState, whenLoaded } from "../widgets/states.js";
 import { listParameters, pagedList, table } from "../widgets/table.js";
@@ -44,6 +45,10 @@ export function groupPage({ canWrite }, name, tab) {
     }),
     figureRow([
       { label: "Lag", value: count(group.lag), note: [lagTrend(group), " ", noCommitMark(group)] },
+      ...progressFigures(group),
+    ]),
+    missingProgress(group),
+    figureRow([
       {
         label: "Members",
         value: count(group.members),
@@ -91,8 +96,12 @@ function useGroup(name) {
   });
 }
 
-/** @param {GroupWithLagHistory} group */
-function lagTrend({ points }) {
+/**
+ * The page's own observation, for a group whose coordinator reports no progress.
+ * @param {GroupWithLagHistory} group
+ */
+function lagTrend({ points, progress }) {
+  if (progress) return "records";
   const last = points[points.length - 1];
   const first = points.find(({ timeMs }) => last.timeMs - timeMs <= TREND_SPAN_MS_MAX) ?? last;
   const spanMs = last.timeMs - first.timeMs;
@@ -129,6 +138,7 @@ function lagByTopic({ lagByTopic: rows }) {
           { title: "Topic", kind: "name", cell: ({ topic }) => nameLink("topics", topic) },
           countColumn("Partitions", "partitions"),
           lagColumn(rows),
+          PROGRESS_COLUMNS.lagSeconds,
         ],
       }),
     ),

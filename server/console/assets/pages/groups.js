@@ -7,10 +7,11 @@ import { useApi } from "../live-data.js";
 import { countColumn, lagColumn, nameColumn } from "../widgets/columns.js";
 import { filterSelect } from "../widgets/controls.js";
 import { badge, brokerChip, faultStatus, muted, pageHeader, status } from "../widgets/figures.js";
+import { missingProgress, PROGRESS_COLUMNS } from "../widgets/group-progress.js";
 import { emptyState } from "../widgets/states.js";
 import { listParameters, pagedList } from "../widgets/table.js";
 
-const TOPICS_SHOWN = 2;
+const TOPICS_SHOWN = 1;
 
 /** @type {Map<string, [label: string, tone: import("../widgets/figures.js").StatusTone]>} */
 const STATES = new Map([
@@ -48,6 +49,7 @@ export function groupList(topic) {
       filterSelect("Type", "type", [["", "All types"], ...TYPES]),
       filterSelect("State", "state", [["", "All states"], ...states]),
     ],
+    note: missingProgress(live.data),
     empty: parameter("state")
       ? emptyState("group", "No group is in this state")
       : parameter("type")
@@ -61,6 +63,7 @@ export function groupList(topic) {
       { title: "Coordinator", kind: "number", cell: ({ coordinator }) => brokerChip(coordinator) },
       countColumn("Members", "members"),
       lagColumn(live.data?.items, topic ? "Lag in this topic" : "Lag"),
+      ...Object.values(PROGRESS_COLUMNS),
     ],
   });
 }

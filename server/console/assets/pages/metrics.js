@@ -1,26 +1,18 @@
-// All plots of this node.
+// All plots of the cluster.
 
 import { h } from "../dom.js";
 import { pageHeader } from "../widgets/figures.js";
-import { historyPlots, rangeChoice } from "../widgets/history-plots.js";
+import { ALL_PLOTS, historyPlots, rangeChoice } from "../widgets/history-plots.js";
 
-/**
- * @param {LoginSessionJson} session
- * @returns {PageView}
- */
-export function metricsPage({ nodeId }) {
+/** @returns {PageView} */
+export function metricsPage() {
   const note = [
-    `Of ${nodeId === null ? "this node" : `node ${nodeId}`} alone. Prometheus finds all series at `,
+    "Of the whole cluster. Prometheus finds all series of each node at ",
     h("code", {}, "/metrics"),
     ".",
   ];
   return {
     trail: [{ label: "Metrics" }],
-    content: [
-      pageHeader("Metrics", { note, actions: rangeChoice() }),
-      historyPlots(["throughput", "records"]),
-      historyPlots(["produceLatency", "fetchLatency"]),
-      historyPlots(["requests", "busy", "connections"]),
-    ],
+    content: [pageHeader("Metrics", { note, actions: rangeChoice() }), historyPlots(ALL_PLOTS)],
   };
 }

@@ -1,4 +1,4 @@
-// The first page: whether the cluster is healthy, this node's traffic, and where to look next.
+// The first page: whether the cluster is healthy, its traffic, and where to look next.
 
 import { link } from "../address.js";
 import { h } from "../dom.js";
@@ -9,6 +9,7 @@ import { lagColumn, nameColumn, partitionColumns, partitionKey } from "../widget
 import { badge, card, figureRow, meter, muted, pageHeader } from "../widgets/figures.js";
 import { faultLines } from "../widgets/health-banner.js";
 import { historyPlots, rangeChoice } from "../widgets/history-plots.js";
+import { missingBrokers } from "../widgets/missing-brokers.js";
 import { banner, command, whenLoaded } from "../widgets/states.js";
 import { table } from "../widgets/table.js";
 import { groupState, noGroups } from "./groups.js";
@@ -26,7 +27,7 @@ const MODE_NAMES = {
 export function overviewPage() {
   const live = useApi("cluster");
   // These are asked for at once, not after the cluster's response.
-  const plots = historyPlots(["throughput", "records", "produceLatency"]);
+  const plots = historyPlots([["throughput", "records", "produceLatency"]]);
   const lists = h("div.columns", {}, busiestTopics(), laggingGroups());
   const content = whenLoaded(live, (cluster) => [
     pageHeader("Overview", {
@@ -41,7 +42,7 @@ export function overviewPage() {
     uncheckedText() !== "" && banner("accent", uncheckedText()),
     clusterFigures(cluster),
     setAside(cluster),
-    h("div.section-header", {}, h("h2", {}, `Traffic of node ${cluster.nodeId}`), rangeChoice()),
+    h("div.section-header", {}, h("h2", {}, "Traffic"), rangeChoice()),
     plots,
     lists,
   ]);
@@ -160,12 +161,13 @@ function busiestTopics() {
   return card(
     "Busiest topics",
     linkToAll,
+    missingBrokers(live.data),
     whenLoaded(live, ({ items }) =>
       topTable("busiest topics", items, noTopics, [
         nameColumn("Topic", "topics"),
         { title: "Size", kind: "number", cell: ({ sizeBytes }) => bytes(sizeBytes) },
         {
-          title: "In, this node",
+          title: "In",
           kind: "number",
           cell: ({ bytesIn }) =>
             h(

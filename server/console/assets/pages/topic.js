@@ -19,7 +19,7 @@ import {
   pageHeader,
   status,
 } from "../widgets/figures.js";
-import { historyPlots } from "../widgets/history-plots.js";
+import { historyPlots, rangeChoice } from "../widgets/history-plots.js";
 import { banner, emptyState, noProblemState, whenLoaded } from "../widgets/states.js";
 import { listParameters, pagedList } from "../widgets/table.js";
 import { groupList } from "./groups.js";
@@ -220,8 +220,13 @@ function replicaChips({ replicas, isr, offlineReplicas }) {
 /** @param {string} topic */
 function traffic(topic) {
   return [
-    historyPlots(["throughput", "records"], topic),
-    h("p.muted", {}, "This node’s share of the topic, in the last 15 minutes."),
+    h(
+      "div.section-header",
+      {},
+      h("a", { href: link(["traffic", "partitions"], { q: `${topic}-` }) }, "Traffic by partition"),
+      rangeChoice(),
+    ),
+    historyPlots([["throughput", "records"]], { topic }),
   ];
 }
 

@@ -17,6 +17,7 @@ import {
   status,
 } from "../widgets/figures.js";
 import { icon } from "../widgets/icons.js";
+import { missingBrokers } from "../widgets/missing-brokers.js";
 import { command, emptyState, noProblemState } from "../widgets/states.js";
 import { listParameters, pagedList } from "../widgets/table.js";
 import { openCreateTopic } from "./topic-forms.js";
@@ -35,6 +36,7 @@ export function topicsPage({ canWrite }) {
       filterCheckbox("Only with problems", "problems"),
       filterCheckbox("Internal topics", "internal"),
     ],
+    note: missingBrokers(live.data, "of the column In"),
     empty: parameter("problems")
       ? noProblemState(
           "No topic has a problem",
@@ -76,7 +78,7 @@ export function topicsPage({ canWrite }) {
         title: "In",
         sort: "bytesIn",
         kind: "number",
-        hint: "Produced to this node",
+        hint: "Produced to all brokers",
         cell: ({ bytesIn }) => (bytesIn ? bytesPerSecond(bytesIn) : muted()),
       },
       {

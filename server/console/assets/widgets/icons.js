@@ -7,6 +7,7 @@ const CIRCLE = "M3 12a9 9 0 1 0 18 0a9 9 0 1 0-18 0";
 const PATHS = {
   overview: "M4 4h7v9H4zM15 4h5v5h-5zM15 13h5v7h-5zM4 17h7v3H4z",
   metrics: "M3 13h4l3-8 4 14 3-6h4",
+  traffic: "M4 6h16M4 12h10M4 18h5",
   broker: "M4 4h16v7H4zM4 13h16v7H4zM8 7.5h.01M8 16.5h.01",
   topic: "M3 7h18v10H3zM8 7v10M12.5 7v10M17 7v10",
   group:

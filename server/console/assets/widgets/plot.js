@@ -1,7 +1,15 @@
 // A plot over time. Its legend has the newest values, or those under the pointer in any plot.
 
 import { h, redraw } from "../dom.js";
-import { bytesPerSecond, clockTime, compact, latency, percent, UNKNOWN } from "../format.js";
+import {
+  bytesPerSecond,
+  clockTime,
+  compact,
+  latency,
+  percent,
+  perSecond,
+  UNKNOWN,
+} from "../format.js";
 import { isDark } from "../theme.js";
 
 /** @import uPlot from "../vendor/uplot/uPlot.esm.js" */
@@ -15,13 +23,13 @@ const BINARY_STEPS = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent);
 /** @type {Record<PlotDescription["unit"], { format: (value: number) => string, leastTop: number }>} */
 const UNITS = {
   bytesPerSecond: { format: bytesPerSecond, leastTop: 1024 },
-  perSecond: { format: (value) => `${compact(value)}/s`, leastTop: 1 },
+  perSecond: { format: perSecond, leastTop: 1 },
   milliseconds: { format: latency, leastTop: 0.1 },
   ratio: { format: percent, leastTop: 0.1 },
   count: { format: compact, leastTop: 4 },
 };
 
-/** @type {WeakMap<Element, { chart: uPlot, span: string }>} */
+/** @type {WeakMap<Element, { chart: uPlot, digest: string }>} */
 const charts = new WeakMap();
 const resizes = new ResizeObserver((entries) => {
   for (const { target } of entries) charts.get(target)?.chart.setSize(sizeOf(target));
@@ -97,15 +105,17 @@ async function loadLibrary() {
 function paint(element, description) {
   if (typeof library !== "function") return;
   const { times, series } = description;
-  const span = `${times[0]} ${times.at(-1)}`;
+  // Earlier points change when a broker's share is added or goes missing.
+  const sums = series.map(({ values }) => values.reduce((sum, it) => Number(sum) + Number(it), 0));
+  const digest = `${times[0]} ${times.at(-1)} ${sums}`;
   const known = charts.get(element);
-  if (known?.span === span) return;
+  if (known?.digest === digest) return;
   /** @type {uPlot.AlignedData} */
   const data = [times, ...series.map(({ values }) => values)];
   known?.chart.setData(data);
   charts.set(element, {
     chart: known?.chart ?? new library(options(element, description), data, element),
-    span,
+    digest,
   });
   if (!known) resizes.observe(element);
 }
@@ -125,7 +135,7 @@ function options(element, { unit, series }) {
   return {
     ...sizeOf(element),
     ms: 1,
-    padding: [8, 14, 0, 0],
+    padding: [8, 24, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false }, sync: { key: "plots" }, points: { size: 7 } },
     scales: { y: { range: (_chart, _least, most) => [0, Math.max(most * 1.15, leastTop)] } },

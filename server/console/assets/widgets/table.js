@@ -34,10 +34,10 @@ export function listParameters(...filters) {
  * A card with a search field, filters, one page of a list, and the way to its other pages.
  * @template Row
  * @param {import("../live-data.js").LiveData<ListPageJson<Row>>} live
- * @param {TableDescription<Row> & { filters?: View, empty: View }} description
+ * @param {TableDescription<Row> & { filters?: View, note?: View, empty: View }} description
  */
 export function pagedList(live, description) {
-  const { label, filters, empty } = description;
+  const { label, filters, note, empty } = description;
   const noMatch = () =>
     emptyState(
       "search",
@@ -48,6 +48,7 @@ export function pagedList(live, description) {
     "section.card",
     { "aria-busy": String(live.isOutdated) },
     h("div.toolbar", {}, searchField(`Search ${label}`), filters),
+    note,
     whenLoaded(live, (page) => {
       if (page.total > 0) return [table(page.items, description), pager(page)];
       return parameter("q") ? noMatch() : empty;

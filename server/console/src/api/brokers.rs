@@ -16,7 +16,7 @@ use super::{WebConsoleApiCall, merged};
 use crate::cluster::log_dirs::WebConsoleLogDirSizes;
 use crate::cluster::metadata::{WebConsoleClusterMetadata, is_under_replicated, leader_of};
 use crate::cluster::{WebConsolePartitionMap, sum_of_known, value_at};
-use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult};
+use crate::error::{WebConsoleApiError, WebConsoleApiErrorKind, WebConsoleApiResult};
 use crate::paging::WebConsoleSortKey::{self, Number, Position, Text};
 use crate::response::long_as_text;
 
@@ -122,9 +122,8 @@ pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Valu
     let given = call.parameters(&["id"])?;
     let id = given.required_number("id", 0..=i32::MAX)?;
     let (metadata, sizes) = (call.cluster.metadata()?, call.cluster.all_sizes()?);
-    let unknown = || WebConsoleApiErrorKind::NotFound.because(format!("There is no broker {id}."));
     let row = rows(call, &metadata).remove(&id);
-    let mut row = row.ok_or_else(unknown)?;
+    let mut row = row.ok_or_else(|| unknown(id))?;
     row.risks.sort_unstable();
     let listed = row.risks.iter().take(LISTED_PARTITIONS_MAX);
     let listed = listed.map(|(risk, topic, partition)| {
@@ -138,6 +137,10 @@ pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Valu
     let risks =
         json!({ "stopRisks": listed.collect::<Value>(), "stopRisksTotal": row.risks.len() });
     Ok(merged(row.to_json(id, call, &metadata, &sizes), risks))
+}
+
+pub(super) fn unknown(id: i32) -> WebConsoleApiError {
+    WebConsoleApiErrorKind::NotFound.because(format!("There is no broker {id}."))
 }
 
 fn rows<'a>(

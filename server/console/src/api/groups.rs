@@ -4,6 +4,7 @@ use client::{ClientTopicPartition, GroupMemberDescription};
 use protocol::messages::streams_group_describe::TaskIds;
 use serde_json::{Value, json};
 
+use super::group_progress::{self, Progress, ProgressByGroup};
 use super::partition_faults::{PartitionFaults, min_isr_lookup};
 use super::{WebConsoleApiCall, merged};
 use crate::cluster::groups::{MemberTasks, WebConsoleGroupSummary};
@@ -30,7 +31,18 @@ const GROUP_STATES: [&str; 8] = [
 ];
 
 pub(super) fn list(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
-    let columns = ["name", "type", "state", "members", "topics", "lag"];
+    let columns = [
+        "name",
+        "type",
+        "state",
+        "members",
+        "topics",
+        "lag",
+        "lagSeconds",
+        "writeRate",
+        "readRate",
+        "catchUpSeconds",
+    ];
     let (given, query) = call.list_parameters(&["topic", "state", "type"], &columns)?;
     let [topic, state, kind] = ["topic", "state", "type"].map(|name| given.text(name));
     for (name, all) in [("state", &GROUP_STATES[..]), ("type", &GROUP_TYPES[..])] {
@@ -43,6 +55,8 @@ pub(super) fn list(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
         }
     }
     let groups = call.cluster.groups()?;
+    let report = call.cluster.group_progress(&call.known_brokers()?)?;
+    let progress = ProgressByGroup::new(&report.sum.groups);
     let rows = groups.iter().filter_map(|group| {
         let lag = match topic {
             Some(topic) => *group.lag_by_topic.get(topic)?,
@@ -50,37 +64,45 @@ pub(super) fn list(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
         };
         let has_state = state.is_none_or(|state| state.eq_ignore_ascii_case(&group.state));
         let has_type = kind.is_none_or(|kind| kind.eq_ignore_ascii_case(&group.group_type));
-        (has_state && has_type && query.matches([&group.name])).then_some((group, lag))
+        (has_state && has_type && query.matches([&group.name]))
+            .then(|| (group, lag, progress.of(&group.name, topic)))
     });
-    let page = query.select(rows, |(group, lag)| match query.sort {
+    let page = query.select(rows, |(group, lag, progress)| match query.sort {
         "type" => Text(&group.group_type),
         "state" => Text(&group.state),
         "members" => WebConsoleSortKey::count(group.members),
         "topics" => WebConsoleSortKey::count(group.lag_by_topic.len()),
         "lag" => Number(lag.records),
+        "lagSeconds" => WebConsoleSortKey::fraction(progress.map(|it| it.lag_seconds)),
+        "writeRate" => WebConsoleSortKey::fraction(progress.map(|it| it.write_rate)),
+        "readRate" => WebConsoleSortKey::fraction(progress.map(|it| it.read_rate)),
+        "catchUpSeconds" => WebConsoleSortKey::fraction(
+            progress.map(|it| it.catch_up_seconds.unwrap_or(f64::INFINITY)),
+        ),
         _ => Position,
     });
     let image = call.image()?;
     let mut min_isr_of = min_isr_lookup(&*call.console.monitor, &image);
-    Ok(page.into_json(|(group, lag)| {
-        summary_json(
-            group,
-            lag,
-            &PartitionFaults::of_group(&image, &mut min_isr_of, group),
-        )
-    }))
+    let page = page.into_json(|(group, lag, progress)| {
+        let faults = PartitionFaults::of_group(&image, &mut min_isr_of, group);
+        summary_json(group, lag, progress, &faults)
+    });
+    Ok(merged(page, json!({ "missing": report.missing })))
 }
 
 pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let given = call.parameters(&["group"])?;
     let (group, logs) = call.cluster.group(given.required("group")?)?;
     let (summary, partitions) = (group.summary(&logs), group.partitions(&logs));
+    let report = group_progress::report_of(call, &summary)?;
+    let progress = ProgressByGroup::new(&report.sum.groups);
     let topics = summary.lag_by_topic.iter().take(TOPICS_OF_GROUP_MAX);
     let topics = topics.map(|(topic, lag)| {
         let of_topic = partitions.range((&**topic, i32::MIN)..=(&**topic, i32::MAX));
         json!({
             "topic": topic,
             "partitions": of_topic.count(),
+            "progress": progress.of(&group.name, Some(topic)),
             "lag": long_as_text(lag.records),
             "recordsWithoutCommit": long_as_text(lag.without_commit),
         })
@@ -89,12 +111,18 @@ pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Valu
         "assignor": group.assignor,
         "offsetsDigest": group.offsets_digest(),
         "lagByTopic": topics.collect::<Value>(),
+        "missing": report.missing,
     });
     let image = call.image()?;
     let mut min_isr_of = min_isr_lookup(&*call.console.monitor, &image);
     let faults = PartitionFaults::of_group(&image, &mut min_isr_of, &summary);
     Ok(merged(
-        summary_json(&summary, summary.lag(), &faults),
+        summary_json(
+            &summary,
+            summary.lag(),
+            progress.of(&group.name, None),
+            &faults,
+        ),
         details,
     ))
 }
@@ -154,7 +182,12 @@ pub(super) fn members(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value
     Ok(page.into_json(|(member, lag)| member_json(member, group.tasks.get(&member.id), lag)))
 }
 
-fn summary_json(group: &WebConsoleGroupSummary, lag: Lag, faults: &PartitionFaults) -> Value {
+fn summary_json(
+    group: &WebConsoleGroupSummary,
+    lag: Lag,
+    progress: Option<Progress>,
+    faults: &PartitionFaults,
+) -> Value {
     json!({
         "offline": faults.offline,
         "underMinIsr": faults.under_min_isr,
@@ -167,6 +200,7 @@ fn summary_json(group: &WebConsoleGroupSummary, lag: Lag, faults: &PartitionFaul
         "members": group.members,
         "topics": group.lag_by_topic.keys().take(TOPICS_IN_ROW_MAX).collect::<Vec<_>>(),
         "topicCount": group.lag_by_topic.len(),
+        "progress": progress,
         "lag": long_as_text(lag.records),
         "recordsWithoutCommit": long_as_text(lag.without_commit),
     })

@@ -29,7 +29,7 @@ use crate::cluster::configs::{TOPIC_RESOURCE, TOPIC_SOURCE};
 use crate::cluster::metadata::{WebConsoleTopicMetadata, leader_of};
 use crate::cluster::{BROKER_TIMEOUT_MS, only};
 use crate::error::{WebConsoleApiResult, bad_request};
-use crate::history::now_ms;
+use crate::now_ms;
 use crate::parameters::WebConsoleJsonScalarText;
 use crate::response::long_as_text;
 

@@ -7,6 +7,7 @@ use controller::acls::AclOperation;
 use protocol::error::ErrorCode;
 use protocol::messages::metadata::MetadataResponsePartition;
 use serde_json::{Value, json};
+use status::traffic::ClusterReport;
 
 use super::{WebConsoleApiCall, merged, tiering};
 use crate::cluster::lag::Lag;
@@ -21,7 +22,7 @@ struct WebConsoleTopicRow<'a> {
     topic: &'a WebConsoleTopicMetadata,
     groups: usize,
     lag: Lag,
-    bytes_in_per_second: Option<f32>,
+    bytes_in_per_second: Option<f64>,
     /// This and the next are looked up for all topics only to sort by them.
     records: Option<i64>,
     size_bytes: Option<i64>,
@@ -47,7 +48,8 @@ pub(super) fn list(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
             && (!only_problems || topic.partitions.iter().any(has_problem))
             && query.matches([&topic.name])
     });
-    let mut rows = rows_of(call, topics)?;
+    let traffic = call.cluster.traffic_tables(&call.known_brokers()?)?;
+    let mut rows = rows_of(call, &traffic, topics)?;
     match query.sort {
         "records" => add_records(call, &mut rows),
         "size" => add_sizes(call, &mut rows),
@@ -58,7 +60,7 @@ pub(super) fn list(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
         "replicationFactor" => WebConsoleSortKey::count(row.replication_factor()),
         "records" => Number(row.records),
         "size" => Number(row.size_bytes),
-        "bytesIn" => Number(row.bytes_in_per_second.map(|rate| rate.ceil() as i64)),
+        "bytesIn" => WebConsoleSortKey::fraction(row.bytes_in_per_second),
         "lag" => Number(row.lag.records),
         "groups" => WebConsoleSortKey::count(row.groups),
         "problems" => WebConsoleSortKey::count(row.count_partitions(has_problem)),
@@ -70,13 +72,15 @@ pub(super) fn list(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     if query.sort != "size" {
         add_sizes(call, &mut page.rows);
     }
-    Ok(page.into_json(|row| row.to_json()))
+    let missing = json!({ "missing": traffic.missing });
+    Ok(merged(page.into_json(|row| row.to_json()), missing))
 }
 
 pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let given = call.parameters(&["topic"])?;
     let topic = call.cluster.topic(given.required("topic")?)?;
-    let mut rows = rows_of(call, [&topic])?;
+    let traffic = call.cluster.traffic_tables(&call.known_brokers()?)?;
+    let mut rows = rows_of(call, &traffic, [&topic])?;
     add_records(call, &mut rows);
     add_sizes(call, &mut rows);
     let configs = match call.cluster.topic_configs(&topic.name) {
@@ -90,6 +94,7 @@ pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Valu
         config("remote.storage.enable").is_some_and(|it| it.trim().eq_ignore_ascii_case("true"));
     let details = json!({
         "id": topic.id_as_text(),
+        "missing": traffic.missing,
         "cleanupPolicy": config("cleanup.policy"),
         "retentionMs": long_as_text(number("retention.ms")),
         "retentionBytes": long_as_text(number("retention.bytes")),
@@ -151,6 +156,7 @@ pub(super) fn partitions(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Va
 
 fn rows_of<'a>(
     call: &WebConsoleApiCall<'_>,
+    traffic: &ClusterReport,
     topics: impl IntoIterator<Item = &'a WebConsoleTopicMetadata>,
 ) -> WebConsoleApiResult<Vec<WebConsoleTopicRow<'a>>> {
     let groups = call.cluster.groups()?;
@@ -158,13 +164,20 @@ fn rows_of<'a>(
     for (topic, lag) in groups.iter().flat_map(|group| &group.lag_by_topic) {
         lags.entry(topic).or_default().push(*lag);
     }
+    let tables = &traffic.sum.tables;
+    let rates = (tables.topics.iter()).filter_map(|it| Some((it.topic.as_ref()?, it.rates)));
+    let rates: BTreeMap<_, _> = rates.collect();
+    let reporting: BTreeSet<i32> = tables.brokers.iter().filter_map(|it| it.broker).collect();
     let rows = topics.into_iter().map(|topic| {
+        let bytes_in = rates.get(&topic.name).map(|it| it.bytes_in);
+        // A topic without a row is idle, unless none of its leaders has reported.
+        let is_reported = (topic.partitions.iter()).any(|it| reporting.contains(&it.leader_id));
         let lags = lags.get(&*topic.name).map_or(&[][..], Vec::as_slice);
         WebConsoleTopicRow {
             topic,
             groups: lags.len(),
             lag: lags.iter().copied().sum(),
-            bytes_in_per_second: call.console.history.bytes_in_per_second(&topic.name),
+            bytes_in_per_second: bytes_in.or(is_reported.then_some(0.0)),
             records: None,
             size_bytes: None,
         }

@@ -7,6 +7,8 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use status::traffic::ClusterReport;
+
 use super::WebConsoleClusterAccessContext;
 use super::groups::WebConsoleGroupSummary;
 use super::log_dirs::WebConsoleLogDirSizes;
@@ -24,6 +26,8 @@ pub struct WebConsoleSessionResultCaches {
     pub log_dirs: WebConsoleClusterResultCache<WebConsoleLogDirSizes>,
     pub groups: WebConsoleClusterResultCache<Vec<WebConsoleGroupSummary>>,
     pub probe: WebConsoleClusterResultCache<ProbedBrokers>,
+    pub traffic: WebConsoleClusterResultCache<ClusterReport>,
+    pub progress: WebConsoleClusterResultCache<ClusterReport>,
     pub denials: RecentDenials,
 }
 
@@ -42,6 +46,8 @@ impl WebConsoleSessionResultCaches {
         self.log_dirs.release_expired(now);
         self.groups.release_expired(now);
         self.probe.release_expired(now);
+        self.traffic.release_expired(now);
+        self.progress.release_expired(now);
     }
 
     pub fn clear(&self) {

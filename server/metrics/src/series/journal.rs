@@ -1,8 +1,8 @@
 //! The rows of the journals.
 
-/// Defines the table from the given rows, followed by these and those of `dead_letters`.
+/// Defines the table from the given rows, followed by these and those of `progress`.
 macro_rules! append_to {
-    ($($rows:tt)*) => { dead_letters::append_to! {
+    ($($rows:tt)*) => { progress::append_to! {
         $($rows)*
         JournalSizeBytes = gauge("chiplog_journal_size_bytes"), [directory],
             "Size of the journals in a log directory; 0 while it has none.";

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use protocol::api::{API_TABLE, ApiKey};
 use protocol::error::{ErrorCode, ResponseErrorCodeCounts};
+use status::traffic::Traffic;
 
 use super::scalars::{ShardGaugeGuard, ShardGaugeKind, ShardLocalCounter};
 use super::windows::{WindowedDurationHistogram, WindowedHistogramSnapshot};
@@ -82,9 +83,23 @@ impl RequestTypeMetricLabel {
 pub struct HandlerNotes {
     kind: Cell<Option<RequestTypeMetricLabel>>,
     remote_time: Cell<Duration>,
+    traffic: Cell<Traffic>,
 }
 
 impl HandlerNotes {
+    /// Counts for the request's client.
+    #[inline]
+    pub fn add_traffic(&self, traffic: Traffic) {
+        let mut sum = self.traffic.get();
+        sum += traffic;
+        self.traffic.set(sum);
+    }
+
+    /// All that was counted for the request's client.
+    pub fn traffic(&self) -> Traffic {
+        self.traffic.get()
+    }
+
     /// Counts the request under another name than that of its API.
     pub fn count_as(&self, kind: RequestTypeMetricLabel) {
         self.kind.set(Some(kind));

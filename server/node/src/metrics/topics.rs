@@ -57,6 +57,10 @@ pub struct ProducedRecordSetSize {
 }
 
 impl ProducedRecordSetSize {
+    pub fn bytes(self) -> u32 {
+        self.bytes
+    }
+
     pub fn of(record_set: &[u8]) -> ProducedRecordSetSize {
         const MAGIC_AT: usize = 16;
         ProducedRecordSetSize {

@@ -143,9 +143,10 @@ impl QuotasOfRequest {
     }
 
     /// Counts the records that a ShareFetch has acquired. Its connection is not held, since their acknowledgements must arrive in time.
-    pub fn count_acquired(&self, bytes: u32, now: Instant) {
+    /// Returns the delay of its next records.
+    pub fn count_acquired(&self, bytes: u32, now: Instant) -> Duration {
         let Some((request, quota)) = self.of_fetch() else {
-            return;
+            return Duration::ZERO;
         };
         let (kind, delay) = (
             ClientQuotaKind::ConsumerBytes,
@@ -162,6 +163,7 @@ impl QuotasOfRequest {
                 .connection
                 .log_delay(&request.client, kind, delay, now);
         }
+        delay
     }
 
     /// When a ShareFetch may acquire records again, if not now.
@@ -213,6 +215,12 @@ impl QuotasOfRequest {
         // Rounded up, since Java's consumer takes an empty response without a throttle time for an error.
         let time_ms = request.throttle_time.get().as_nanos().div_ceil(1_000_000);
         response.set_throttle_time_ms(time_ms as i32);
+    }
+
+    /// The delay that the complete response states.
+    #[inline]
+    pub fn throttle_time(&self) -> Duration {
+        (self.0.as_ref()).map_or(Duration::ZERO, |it| it.throttle_time.get())
     }
 
     /// Runs a step of the request, whose time is measured if the client has a quota for it.
@@ -293,7 +301,8 @@ impl RequestQuotaAccountingState {
     }
 }
 
-fn is_between_brokers(api: ApiKey) -> bool {
+/// Whether only brokers and controllers send such requests.
+pub fn is_between_brokers(api: ApiKey) -> bool {
     matches!(
         api,
         ApiKey::LeaderAndIsr

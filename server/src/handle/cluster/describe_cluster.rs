@@ -1,4 +1,5 @@
-//! DescribeCluster: returns the cluster id, the brokers and the controller (KIP-700).
+//! DescribeCluster: returns the cluster id, the brokers and the controller (KIP-700), and on request the broker's
+//! traffic (`describe_traffic`).
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -38,6 +39,10 @@ pub async fn handle(
         return request.respond(&response, DescribeClusterResponse::encode);
     }
     await_first_controller(&shard).await;
+    let report = match &*body.chiplog_query {
+        [] => Vec::new(),
+        query => super::describe_traffic::report(&shard, &request, &authorizer, query).await?,
+    };
     let image = shard.image();
     let brokers = shard.node.brokers_for(&image, request.listener);
     let controller = controller_for_clients(&shard, &brokers);
@@ -54,6 +59,7 @@ pub async fn handle(
     });
     let demotion = shard.node.demotion().unwrap_or(Demotion::NONE);
     let response = DescribeClusterResponse {
+        chiplog_report: report.into(),
         chiplog_demoted: demotion.broker.0,
         chiplog_delay_us: demotion.delay_us,
         chiplog_others_delay_us: demotion.others_delay_us,

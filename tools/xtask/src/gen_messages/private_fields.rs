@@ -57,6 +57,12 @@ const OF_DEMOTION: &str = r#"
     { "name": "ChiplogDelayUs", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10010 },
     { "name": "ChiplogOthersDelayUs", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10011 }"#;
 
+const OF_QUERY: &str = r#"
+    { "name": "ChiplogQuery", "type": "bytes", "versions": "0+", "taggedVersions": "0+", "tag": 10000 }"#;
+
+const OF_REPORT: &str = r#"
+    { "name": "ChiplogReport", "type": "bytes", "versions": "0+", "taggedVersions": "0+", "tag": 10012 }"#;
+
 const OF_CONTROLLER: &str = r#"
     { "name": "ChiplogFastFailover", "type": "bool", "versions": "3+", "taggedVersions": "3+", "tag": 10000,
       "ignorable": true }"#;
@@ -91,7 +97,8 @@ pub fn add_to(schema: &mut Value) {
             OF_DEMOTION,
         ],
         Some("BrokerHeartbeatResponse") => &[OF_SUSPECTS, OF_DEMOTION],
-        Some("DescribeClusterResponse") => &[OF_DEMOTION],
+        Some("DescribeClusterRequest") => &[OF_QUERY],
+        Some("DescribeClusterResponse") => &[OF_DEMOTION, OF_REPORT],
         Some("ApiVersionsResponse") => &[OF_CONTROLLER],
         _ => return,
     };

@@ -63,10 +63,13 @@ impl<'a> Response<'a> {
                 TopicCounters::of(key.topic_id).add(TopicCounterKind::BytesOut, bytes);
                 let Call { shard, request, .. } = self.call;
                 audit::count_by_id(shard, request, topic, Direction::Read, bytes);
-                self.call
-                    .request
-                    .quotas
-                    .count_acquired(delivery.slice.len(), ring::timer::now());
+                let delay =
+                    (request.quotas).count_acquired(delivery.slice.len(), ring::timer::now());
+                request.count_throttling(delay);
+                let offsets = delivery.acquired.iter().map(|it| &it.offsets);
+                let acquired: i64 = offsets.map(|it| it.end - it.start).sum();
+                let bytes = delivery.slice.len() as usize;
+                request.count_sent(key, bytes, acquired as f64);
                 let records = self.slices.add(Some(delivery.slice));
                 let data = self.partition(key);
                 data.records = Some(records);

@@ -58,7 +58,7 @@ pub fn default_of(field: &MessageSchemaField) -> String {
             format!("{}_f64", if text.is_empty() { "0.0" } else { text })
         }
         MessageSchemaFieldType::String => format!("Cow::Borrowed({text:?})"),
-        MessageSchemaFieldType::Bytes => "Cow::Borrowed(&[])".to_owned(),
+        MessageSchemaFieldType::Bytes => "Cow::default()".to_owned(),
         MessageSchemaFieldType::Array(_) => "Vec::new()".to_owned(),
         MessageSchemaFieldType::Struct(name) => format!("{name}::default()"),
         MessageSchemaFieldType::Uuid if text.is_empty() => "Uuid::ZERO".to_owned(),
