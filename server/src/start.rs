@@ -80,6 +80,10 @@ pub fn serve(
     monitor: &Arc<NodeHealthAndMetricsSource>,
 ) -> Result<(), BrokerStartOrRunError> {
     if let Some(settings) = &config.audit {
+        // With ZooKeeper the id may be generated later.
+        if config.zookeeper.is_none() {
+            audit::set_node_id(config.node_id);
+        }
         let file = settings.file.clone();
         audit::start(settings).map_err(|source| BrokerStartOrRunError::Audit { file, source })?;
     }
@@ -151,6 +155,7 @@ async fn run_node(
     monitor: &NodeHealthAndMetricsSource,
 ) -> Result<(), BrokerStartOrRunError> {
     let id = shard.node.broker_id.0;
+    audit::set_node_id(shard.node.broker_id);
     ring::spawn(audit_minutes::collect_forever(shard.clone()));
     checkpoints::start(shard);
     cleaner::start(shard);

@@ -103,7 +103,7 @@ fn lines_of(file: &Path, message: &str) -> Vec<Value> {
             number("class_uid") * 100 + number("activity_id")
         );
         let of_class: &[&str] = match number("class_uid") {
-            3002 => &["/user/name", "/service/name"],
+            3002 => &["/user/name", "/service/name", "/auth_protocol_id"],
             6002 => &["/application/name"],
             6003 => &["/actor/user/name", "/api/operation", "/src_endpoint/ip"],
             _ => &[],

@@ -11,7 +11,7 @@ use protocol::topic_name::REMOTE_LOG_METADATA;
 use ring::net::Piece;
 use security::principal::KafkaPrincipal;
 
-use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer, client_id_in};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -152,12 +152,6 @@ fn is_id_of_node(id: &[u8]) -> bool {
     let number = named.and_then(|it| it.split(|byte| *byte == b'-').next());
     let number = number.unwrap_or(id);
     !number.is_empty() && number.iter().all(u8::is_ascii_digit)
-}
-
-/// The client id follows the API key, the version and the correlation id.
-fn client_id_in(frame: &[u8]) -> Option<&[u8]> {
-    let (length, rest) = frame.get(8..)?.split_first_chunk()?;
-    rest.get(..usize::try_from(i16::from_be_bytes(*length)).ok()?)
 }
 
 /// `user` is the name that the client gave.

@@ -19,7 +19,7 @@ use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use security::principal::KafkaPrincipal;
 
-use crate::authorizer::audit_log::{Audited, AuditedCheck};
+use crate::authorizer::audit_log::{Audited, AuditedCheck, ClientId};
 use crate::request::ApiRequest;
 use crate::shard::Shard;
 use crate::shard::acl_cache::{AclCheck, CachedAcls};
@@ -71,6 +71,8 @@ struct AuthorizationContext {
     principal: KafkaPrincipal,
     address: IpAddr,
     api: ApiKey,
+    /// Empty without an audit log.
+    client_id: ClientId,
     kind: KraftOrZkAuthorizerKind,
     default_result: ResultWithoutAcls,
     /// `None` for a super user.
@@ -83,7 +85,14 @@ impl RequestAuthorizer {
 
     /// The rights that the client of `request` has now.
     pub fn new(shard: &Shard, request: &ApiRequest) -> RequestAuthorizer {
-        RequestAuthorizer::of_client(shard, &request.principal, request.peer.ip(), request.api)
+        let mut authorizer =
+            RequestAuthorizer::of_client(shard, &request.principal, request.peer.ip(), request.api);
+        if let Some(context) = &mut authorizer.0
+            && shard.config.audit.is_some()
+        {
+            context.client_id = ClientId::new(client_id_in(&request.frame).unwrap_or_default());
+        }
+        authorizer
     }
 
     pub(crate) fn of_client(
@@ -98,6 +107,7 @@ impl RequestAuthorizer {
                 principal: principal.clone(),
                 address,
                 api,
+                client_id: ClientId::new(&[]),
                 kind: settings.kind,
                 default_result: settings.default_result,
                 acls: (!is_super_user).then(|| shard.acl_cache.of(&shard.acls())),
@@ -226,6 +236,12 @@ impl RequestAuthorizer {
         count_result(is_allowed, audited);
         is_allowed
     }
+}
+
+/// The client id follows the API key, the version and the correlation id.
+pub(crate) fn client_id_in(frame: &[u8]) -> Option<&[u8]> {
+    let (length, rest) = frame.get(8..)?.split_first_chunk()?;
+    rest.get(..usize::try_from(i16::from_be_bytes(*length)).ok()?)
 }
 
 /// Counts the results that are logged: a denial that only filters a list is no event for an operator.

@@ -17,6 +17,8 @@ use crate::module_names;
 const ROOT: &str = "root";
 /// The logger of the authorizer's decisions, with Kafka's name.
 pub const AUTHORIZER: &str = "kafka.authorizer.logger";
+/// The module of the lines that name the authors of changes.
+const AUDIT: &str = "server::audit";
 /// The other loggers.
 const LOGGERS: [&str; 8] = [
     "controller",
@@ -114,10 +116,21 @@ pub fn alter(changes: &[(String, AlterConfigOp)], validate_only: bool) -> Result
         *set = next;
         tracing::warn!("log levels are now {directives}");
         if let Some((_, apply)) = LINES.get() {
-            apply(&directives);
+            apply(&keeping_audit(given(), &directives));
         }
     }
     Ok(())
+}
+
+/// If the lines about changes were on at the start they stay on, so that no client can hide what it does next.
+fn keeping_audit(given: &str, directives: &str) -> String {
+    let is_on = |level: &str| ["info", "debug", "trace"].contains(&&*level.to_ascii_lowercase());
+    let at_start = levels(given, &LogLevelOverrides::new());
+    let of_server = at_start.iter().find(|(logger, _)| *logger == "server");
+    match level_in(given, AUDIT).or(of_server.map(|(_, level)| *level)) {
+        Some(level) if is_on(level) => format!("{directives},{AUDIT}=info"),
+        _ => directives.to_owned(),
+    }
 }
 
 fn levels(given: &str, set: &LogLevelOverrides) -> Vec<(&'static str, &'static str)> {
@@ -231,6 +244,16 @@ mod tests {
             ("engine", "INFO"),
         ] {
             assert!(shown.contains(&level), "{shown:?}");
+        }
+    }
+
+    #[test]
+    fn lines_about_changes_are_kept_only_if_they_were_on() {
+        for given in ["info", "warn,server=debug", "warn,server::audit=info"] {
+            assert_eq!(keeping_audit(given, "error"), "error,server::audit=info");
+        }
+        for given in ["warn", "info,server=warn", "info,server::audit=warn"] {
+            assert_eq!(keeping_audit(given, "error"), "error");
         }
     }
 

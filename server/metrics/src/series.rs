@@ -427,6 +427,8 @@ shards::append_to! {
         "Logins that succeeded or failed.";
     Authorizations = counter("chiplog_authorizations_total"), [result],
         "Checks of ACLs that allowed or denied an operation.";
+    AuditLostEvents = counter("chiplog_audit_lost_events_total"), [],
+        "Events that are missing in the audit log. The gap after a crash counts as one.";
     CertificateExpiry =
         gauge("chiplog_certificate_expiry_timestamp_seconds"), [listener],
         "When the first certificate of a listener's chain expires, in seconds since 1970.";

@@ -19,6 +19,7 @@ use std::{io, mem};
 use config::audit::AuditSettings;
 use logging::rate_limit::LineLimit;
 use logging::text::Quoted;
+use protocol::ids::BrokerId;
 
 pub use self::event::{Activity, Client, DETAILS_BYTES_MAX, Event, Outcome, Resource};
 use self::files::Files;
@@ -31,6 +32,7 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 static QUEUE: OnceLock<Queue> = OnceLock::new();
+static NODE_ID: OnceLock<BrokerId> = OnceLock::new();
 
 /// Opens the audit log and starts its thread. A disk that is full or stalls is no error.
 pub fn start(settings: &AuditSettings) -> io::Result<()> {
@@ -64,6 +66,16 @@ pub fn stop() {
     if QUEUE.get().is_some_and(|it| !it.close(last(), WAIT_MAX)) {
         tracing::warn!("the audit log lacks its last lines, since its disk has not taken them");
     }
+}
+
+/// The lines that are written from now on name this node. Only the first call counts.
+pub fn set_node_id(id: BrokerId) {
+    NODE_ID.get_or_init(|| id);
+}
+
+/// The events that gaps stand for, since the start. A gap of unknown size counts as one.
+pub fn lost_events() -> u64 {
+    QUEUE.get().map_or(0, Queue::lost_events)
 }
 
 /// Whether the process has an audit log.
@@ -110,6 +122,7 @@ fn log_change(change: &Event) {
     let details = (!change.details.is_empty()).then_some(Quoted(&change.details));
     tracing::info!(
         name = name.map(tracing::field::display),
+        resource = (change.resource.as_ref()).map(|it| tracing::field::display(it.kind)),
         details = details.map(tracing::field::display),
         outcome = %change.outcome.code(),
         user = %Quoted(&client.user),
@@ -127,7 +140,7 @@ fn write_forever(queue: &Queue, files: &Files) {
     loop {
         let (events, mut lines) = (queue.take(), String::new());
         for (at, event) in events.iter().enumerate() {
-            lines += &ocsf::line(event);
+            lines += &ocsf::line(event, NODE_ID.get().copied());
             lines.push('\n');
             if lines.len() >= files.write_bytes() || at + 1 == events.len() {
                 append(queue, files, &mem::take(&mut lines));

@@ -172,6 +172,8 @@ impl NodeHealthAndMetricsSource {
             &[],
             started_at.unwrap_or(Duration::ZERO),
         );
+        let lost = node::audit::lost_events();
+        samples.add(MetricSeries::AuditLostEvents, &[], lost);
         process_samples::add(samples);
     }
 

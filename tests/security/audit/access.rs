@@ -38,13 +38,14 @@ fn logins_and_denials_get_lines_and_repeated_denials_a_count() {
     }
     let denial = [
         "/actor/user/name",
+        "/actor/application/name",
         "/api/operation",
         "/resources/0/name",
         "/unmapped/details",
     ];
     assert_eq!(
         members(&audit.wait_for("denied"), &denial),
-        "User:bob Produce t Write"
+        "User:bob chiplog-tests Produce t Write"
     );
     drop((bob, audit.log_in("alice")));
     node.stop();

@@ -13,6 +13,8 @@ use chiplog_tests::raw::{
 use super::*;
 
 const OFFSET_COMMIT: i16 = 8;
+const INCREMENTAL_ALTER_CONFIGS: i16 = 44;
+const BROKER_LOGGER: i8 = 8;
 const END_TXN: i16 = 26;
 const CREATE_TOKEN: i16 = 38;
 const URL: &str = "chiplog.console.schema.registry.url";
@@ -142,10 +144,17 @@ fn assert_each_api_gets_a_line(node: &Node, audit: &Audit) {
             members(&found, &CHANGE).starts_with(&expected),
             "{expected} in {found}"
         );
+        assert_eq!(found["metadata"]["reporter"]["uid"], "1");
         if api != INIT_PRODUCER_ID {
             let author = r#"user="User:alice" address=127.0.0.1 client_id="chiplog-tests""#;
             let outcome = format!("outcome={}", members(&found, &["/status_code"]));
-            node.wait_for_line(&[&format!("INFO request to {action} "), &outcome, author]);
+            let kind = format!("resource={} ", members(&found, &["/resources/0/type"]));
+            node.wait_for_line(&[
+                &format!("INFO request to {action} "),
+                &kind,
+                &outcome,
+                author,
+            ]);
         }
         untested.remove(name);
     }
@@ -209,6 +218,7 @@ fn each_change_with_kraft_gets_a_line_and_the_controller_names_its_author() {
         "forwarded_by=127.0.0.1",
     ];
     cluster.quorum()[101].wait_for_line(&parts);
+    assert_eq!(line["metadata"]["reporter"]["uid"], "101");
 }
 
 #[test]
@@ -227,6 +237,22 @@ fn without_an_audit_log_changes_are_in_the_log_of_the_node() {
             .count()
     };
     assert_eq!([count("create"), count("delete")], [2, 2]);
+}
+
+#[test]
+fn a_client_cannot_hide_its_changes_with_a_log_level() {
+    let node = Node::start_with(Setup::new().of(Target::Chiplog).set("broker.id", "1"));
+    let levels = Body::new().i32(1).i8(BROKER_LOGGER).string("1").i32(2);
+    let off = |body: Body, logger| body.string(logger).i8(0).string("FATAL");
+    let request = ["root", "server"].into_iter().fold(levels, off).i8(0);
+    node.connect().ask(INCREMENTAL_ALTER_CONFIGS, 0, &request);
+    node.wait_for_line(&[
+        "request to change settings",
+        "root=FATAL",
+        "outcome=SUCCESS",
+    ]);
+    node.create_topic("t", 1);
+    node.wait_for_line(&["request to create a topic"]);
 }
 
 #[test]

@@ -69,6 +69,28 @@ pub(super) fn log(context: &AuthorizationContext, action: &AuditedCheck<'_>, aud
     }
 }
 
+/// The beginning of a client id. It is a copy, so that a request allocates nothing and may free its frame.
+#[derive(Clone)]
+pub(super) struct ClientId {
+    bytes: [u8; ClientId::BYTES_MAX],
+    length: u8,
+}
+
+impl ClientId {
+    const BYTES_MAX: usize = 63;
+
+    pub fn new(id: &[u8]) -> ClientId {
+        let (mut bytes, length) = ([0; _], id.len().min(ClientId::BYTES_MAX));
+        bytes[..length].copy_from_slice(&id[..length]);
+        let length = length as u8;
+        ClientId { bytes, length }
+    }
+
+    fn text(&self) -> String {
+        String::from_utf8_lossy(&self.bytes[..self.length.into()]).into_owned()
+    }
+}
+
 fn record_denial(context: &AuthorizationContext, action: &AuditedCheck<'_>) {
     let (user, api) = (context.principal.as_str(), context.api.spec().name);
     let (operation, kind) = (action.operation, action.resource_type.name());
@@ -89,7 +111,14 @@ fn record_denial(context: &AuthorizationContext, action: &AuditedCheck<'_>) {
     };
     let key = (user, context.address, api, operation, kind, action.name);
     audit::minute::record_refusal(key, || Event {
-        client: Some(Client::new(user, (context.address, 0).into(), None).into()),
+        client: Some(
+            Client::new(
+                user,
+                (context.address, 0).into(),
+                Some(&context.client_id.text()),
+            )
+            .into(),
+        ),
         operation: api,
         resource: Some(Resource::new(kind, action.name)),
         outcome: Outcome::Failure("DENIED"),

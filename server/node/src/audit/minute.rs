@@ -131,7 +131,11 @@ pub fn take() -> Counts {
 
 /// Writes the counts of all shards. It sorts them, so it is no work for a shard.
 pub fn record(of_shards: Vec<Counts>) {
-    super::add(Share::Traffic, merge(of_shards));
+    let events = merge(of_shards);
+    if let Some(gap) = events.iter().find(|it| it.activity == Activity::Gap) {
+        tracing::warn!("the audit log has a gap, since {}", gap.details);
+    }
+    super::add(Share::Traffic, events);
 }
 
 fn with_tables<T>(access: impl FnOnce(&mut ShardTables) -> T) -> T {

@@ -1,12 +1,15 @@
 //! Writes an event as a JSON object of the Open Cybersecurity Schema Framework (OCSF). What that has no attribute
 //! for is in `unmapped`.
 
+use protocol::ids::BrokerId;
 use serde_json::{Value, json};
 
 use super::event::{Activity, Event, Outcome};
 
 const SCHEMA_VERSION: &str = "1.10.0";
 const PRODUCT: &str = "chiplog";
+/// The id of a value that an enumeration lacks. The attribute beside it has the name.
+const OTHER: u32 = 99;
 
 /// The `class_uid`, whose thousands are the category, and the name.
 type Class = (u32, &'static str);
@@ -17,7 +20,7 @@ const API: Class = (6003, "API Activity");
 const ERROR: Class = (6008, "Application Error");
 
 /// Returns the line without its line break.
-pub(super) fn line(event: &Event) -> String {
+pub(super) fn line(event: &Event, node: Option<BrokerId>) -> String {
     let (class, activity_id, activity) = classify(event.activity);
     let (status_id, status, severity_id) = match event.outcome {
         Outcome::Failure(_) if class == ERROR => (2, "Failure", 4),
@@ -61,6 +64,7 @@ pub(super) fn line(event: &Event) -> String {
         "metadata": {
             "version": SCHEMA_VERSION,
             "product": {"name": PRODUCT, "vendor_name": PRODUCT},
+            "reporter": {"uid": node.map(|it| it.0.to_string())},
         },
     });
     match class {
@@ -70,6 +74,7 @@ pub(super) fn line(event: &Event) -> String {
         }
         AUTHENTICATION => {
             line["user"] = json!(user);
+            line["auth_protocol_id"] = json!(OTHER);
             line["auth_protocol"] = json!(event.operation);
             line["service"] = json!({"name": PRODUCT});
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use logging::rate_limit::LineLimit;
 
-use super::event::Event;
+use super::event::{Activity, Event};
 use crate::clock;
 
 /// The memory of each share. The events of one call may exceed it.
@@ -40,6 +40,7 @@ struct State {
     queued_bytes: [usize; 3],
     /// Of the events that were taken, and are not written yet.
     taken_bytes: Option<[usize; 3]>,
+    lost_events: u64,
     is_closed: bool,
 }
 
@@ -47,10 +48,13 @@ impl Queue {
     pub fn add(&self, share: Share, events: Vec<Event>) {
         static LINES: LineLimit = LineLimit::few();
         let bytes: usize = events.iter().map(Event::memory_bytes).sum();
+        let gaps = events.iter().filter(|it| it.activity == Activity::Gap);
+        let lost_before: u64 = gaps.map(|it| it.count.unwrap_or(1)).sum();
         let (mut state, share) = (self.state(), share as usize);
         if state.is_closed {
             return;
         }
+        state.lost_events += lost_before;
         let was_empty = state.events.is_empty();
         let taken_bytes = state.taken_bytes.map_or(0, |it| it[share]);
         let has_room = state.queued_bytes[share] + taken_bytes < SHARE_BYTES_MAX;
@@ -102,6 +106,10 @@ impl Queue {
         !waited.expect("lock poisoned").1.timed_out()
     }
 
+    pub fn lost_events(&self) -> u64 {
+        self.state().lost_events
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("lock poisoned")
     }
@@ -118,13 +126,13 @@ impl State {
         gap.time_ms = times.fold(gap.time_ms, i64::min);
         gap.end_ms = Some(clock::now_ms().0);
         *gap.count.get_or_insert(0) += dropped.len() as u64;
+        self.lost_events += dropped.len() as u64;
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::audit::Activity;
 
     #[test]
     fn a_flood_of_logins_leaves_a_gap_and_displaces_no_change() {
@@ -141,6 +149,7 @@ mod tests {
             (Activity::Gap, Activity::Delete)
         );
         assert_eq!(gap.count, Some((LOGINS - logins.len()) as u64));
+        assert_eq!(gap.count, Some(queue.lost_events()));
 
         // The memory is in use until the events are written.
         queue.add(Share::Access, event(Activity::Login));

@@ -11,6 +11,7 @@ use test_support::assert_current;
 
 use super::*;
 use crate::handle::apis::api;
+use crate::handle::controller::own_api;
 
 /// The APIs that do more than read, and need no rule.
 const WITHOUT_RULE: &[(&[ApiKey], &str)] = &[
@@ -54,12 +55,28 @@ const WITHOUT_RULE: &[(&[ApiKey], &str)] = &[
         ],
         "Nodes send them to each other, and they need ClusterAction.",
     ),
+    (
+        &[
+            Vote,
+            BeginQuorumEpoch,
+            EndQuorumEpoch,
+            FetchSnapshot,
+            UpdateRaftVoter,
+            BrokerRegistration,
+            BrokerHeartbeat,
+            ControllerRegistration,
+            AssignReplicasToDirs,
+        ],
+        "Nodes send them to controllers, and they need ClusterAction.",
+    ),
 ];
 
 #[test]
 fn each_api_that_changes_something_has_an_audit_rule() {
     for spec in &API_TABLE {
-        let Some(row) = api(spec.key) else { continue };
+        let Some(row) = api(spec.key).or_else(|| own_api(spec.key)) else {
+            continue;
+        };
         let is_listed = WITHOUT_RULE
             .iter()
             .any(|(keys, _)| keys.contains(&spec.key));
