@@ -77,6 +77,11 @@ impl Batch {
         self.position..self.position + self.header.size() as u64
     }
 
+    pub(super) fn describe_wrong(&self, field: &str) -> String {
+        let offset = self.header.base_offset;
+        format!("the batch at offset {offset} has a wrong {field}; its records are intact")
+    }
+
     /// Whether compaction has rewritten it. An empty batch without a producer may also come from a repair.
     pub(crate) fn is_compacted(&self) -> bool {
         let header = &self.header;

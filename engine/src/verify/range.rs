@@ -33,9 +33,11 @@ pub struct BatchRange<'a> {
     path: &'a Path,
     frames: Frames,
     end: RangeEnd,
+    /// The batch whose wrong field was just reported.
+    mended: Option<Batch>,
 }
 
-/// A batch with its bytes, or the bytes up to the next batch.
+/// A batch with its bytes, or damage.
 type Entry<'a> = Result<(Batch, Cow<'a, [u8]>), Finding>;
 
 impl<'a> BatchRange<'a> {
@@ -50,11 +52,19 @@ impl<'a> BatchRange<'a> {
         window.end = window.end.min(bytes.end);
         let mut frames = Frames::new(window, offsets);
         frames.position = bytes.start;
-        Ok(Self { path, frames, end })
+        Ok(Self {
+            path,
+            frames,
+            end,
+            mended: None,
+        })
     }
 
     /// `None` at the end.
     pub fn read(&mut self) -> io::Result<Option<Entry<'_>>> {
+        if let Some(batch) = self.mended.take() {
+            return Ok(Some(Ok((batch, self.frames.bytes_of(&batch)?.into()))));
+        }
         let (position, window) = (self.frames.position, &mut self.frames.window);
         if position < window.end
             && let Ok(header) = BatchHeader::parse(window.read(position, BATCH_OVERHEAD)?)
@@ -64,8 +74,18 @@ impl<'a> BatchRange<'a> {
         }
         let invalid = match self.frames.next()? {
             None => return Ok(None),
-            Some(Ok(batch)) if batch.wrong_field.is_some() => {
-                return Ok(Some(Ok((batch, self.frames.bytes_of(&batch)?.into()))));
+            Some(Ok(
+                batch @ Batch {
+                    wrong_field: Some(field),
+                    ..
+                },
+            )) => {
+                self.mended = Some(batch);
+                let cause = batch.describe_wrong(field);
+                return Ok(Some(Err(Finding {
+                    bytes: batch.bytes(),
+                    ..Finding::new(Kind::Header, self.path.to_owned(), cause)
+                })));
             }
             Some(Ok(batch)) => {
                 let size = batch.header.size();

@@ -259,10 +259,7 @@ impl<'a> Reader<'a> {
             }
         }
         if let Some(field) = batch.wrong_field {
-            let cause = format!(
-                "the batch at offset {} has a wrong {field}; its records are intact",
-                batch.header.base_offset
-            );
+            let cause = batch.describe_wrong(field);
             self.report(Kind::Header, batch.bytes(), Range::default(), cause);
         }
         let event = self.accept(batch);

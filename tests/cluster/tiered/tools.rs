@@ -159,8 +159,7 @@ fn a_search_downloads_only_the_segments_that_it_needs() {
     let node = tiered::node(&store);
     let mut log = Log::create(&node, "t");
     log.write_aborted(&node, &node, 25);
-    // A search by time reads a smaller log to its end.
-    log.tier(&node, 34);
+    log.tier(&node, 4);
     drop(node);
     let search = |options: &str| offline(&store, &format!("dump-log --files t {options}"));
     let aborted = search("--outcome aborted --output json").succeeded();

@@ -28,9 +28,6 @@ pub enum Skipping {
     Nothing,
     /// What the indexes and the headers of batches exclude.
     Excluded,
-    /// Also the parts in which samples are later than the bounds. This can miss records with an older timestamp
-    /// than those around them.
-    ExcludedAndLate,
 }
 
 /// The other conditions. An empty list is none.
@@ -62,11 +59,6 @@ pub struct SearchedKey {
 pub struct SearchedText(Finder<'static>);
 
 impl Bounds {
-    /// Whether a sample with this time suggests that the records around it are after the bounds.
-    pub fn is_late(&self, time: i64) -> bool {
-        self.skipping == Skipping::ExcludedAndLate && time > *self.times.end()
-    }
-
     /// Whether the batch may have a record within the bounds.
     pub(crate) fn overlap(&self, header: &BatchHeader) -> bool {
         header.base_offset.0 <= *self.offsets.end()

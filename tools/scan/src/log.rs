@@ -1,16 +1,17 @@
-//! The input of a search: the segments of one partition, which are opened when it is their turn.
+//! The input of a search: the segments of one partition.
 
 use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use engine::TopicPartition;
 
 use crate::Bounds;
 
 /// Opens the segment with an index. It returns `None` for one that is gone, or that has nothing within the bounds.
-type Open<'a> = dyn Fn(usize, &Bounds) -> io::Result<Option<SegmentFiles>> + Sync + 'a;
+type Open<'a> = dyn Fn(usize, &Bounds) -> io::Result<Option<Arc<SegmentFiles>>> + Sync + 'a;
 
 /// The segments of one partition.
 pub struct Log<'a> {
@@ -52,14 +53,14 @@ impl Log<'_> {
 }
 
 impl SegmentFiles {
-    /// Opens a `.log` file, and the indexes beside it if they can be read.
-    pub fn open(log: &Path) -> io::Result<Self> {
-        Ok(Self {
-            log: File::open(log)?,
-            offset_index: File::open(log.with_extension("index")).ok(),
-            time_index: File::open(log.with_extension("timeindex")).ok(),
+    /// Takes the `.log` file of `path`, and opens the indexes beside it if they can be read.
+    pub fn new(log: File, path: &Path) -> Self {
+        Self {
+            log,
+            offset_index: File::open(path.with_extension("index")).ok(),
+            time_index: File::open(path.with_extension("timeindex")).ok(),
             kept: i64::MIN..i64::MAX,
-        })
+        }
     }
 }
 

@@ -152,7 +152,7 @@ fn read_steps(
     results: &Results<'_, io::Result<Message>>,
 ) -> io::Result<Message> {
     let mut message = Message::default();
-    piece.read(|entry| {
+    let _ = piece.read(|entry| {
         if let Ok((batch, _)) = entry {
             let (header, marker) = (&batch.header, batch.marker.map(|it| it.result));
             if message.steps.len() == STEPS_OF_MESSAGE_MAX {

@@ -3,11 +3,6 @@
 //! The cuts come from the offset index. The newest batches of a running node are not in that file yet, so after
 //! its last entry the cuts come from the lengths of the batches. An index has no checksum: a position counts only
 //! if a fitting header is there, and otherwise more is read.
-//!
-//! The time index shows where a range of times begins, but not where it ends, since producers choose timestamps.
-//! So the header at each cut is a sample. With samples at 14:01, 14:03, 14:04, 14:05 and 14:06, a search up to
-//! 14:02 reads the first two pieces. It leaves out a piece only if the samples at its start, at its end and before
-//! it are all too late. Neither one record from the future nor a later series of old records misleads it.
 
 use std::fs::File;
 use std::io;
@@ -16,12 +11,12 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use engine::verify::{Batch, BatchRange, Finding, RangeEnd};
-use protocol::batch::{BATCH_OVERHEAD, BatchHeader, TimestampType};
+use protocol::batch::{BATCH_OVERHEAD, BatchHeader};
 use protocol::ids::Offset;
 
 use crate::{Bounds, Log, Segment, SegmentFiles, Skipping};
 
-/// A search by time reads up to two pieces too many.
+/// A search by offset or time reads a few pieces too many.
 const PIECES_OF_LOG: u64 = 1024;
 const PIECE_BYTES_MIN: u64 = 64 << 10;
 const PIECE_BYTES_MAX: u64 = 2 << 20;
@@ -45,8 +40,6 @@ pub struct Pieces<'a> {
     next_segment: usize,
     bytes_before_next: u64,
     cutter: Option<Cutter<'a>>,
-    /// Whether the sample before the next piece was after the bounds.
-    was_late: bool,
 }
 
 /// Finds the cuts of one segment.
@@ -82,7 +75,7 @@ impl Piece<'_> {
     pub fn read(
         &self,
         mut each: impl FnMut(Result<(&Batch, &[u8]), Finding>) -> ControlFlow<()>,
-    ) -> io::Result<()> {
+    ) -> io::Result<ControlFlow<()>> {
         let (segment, bytes) = (self.segment, (self.bytes.clone(), self.end));
         let failed = |error| segment.failed(error);
         // An index cannot hold an offset that is further from the base.
@@ -98,10 +91,10 @@ impl Piece<'_> {
                 Err(finding) => each(Err(finding)),
             };
             if flow.is_break() {
-                break;
+                return Ok(flow);
             }
         }
-        Ok(())
+        Ok(ControlFlow::Continue(()))
     }
 }
 
@@ -113,7 +106,6 @@ impl<'a> Pieces<'a> {
             next_segment: 0,
             bytes_before_next: 0,
             cutter: None,
-            was_late: false,
         }
     }
 
@@ -138,8 +130,6 @@ impl<'a> Pieces<'a> {
             let (start, end) = (cutter.start, cutter.next_cut());
             cutter.start = end;
             let is_last = end.position == cutter.file_bytes;
-            let is_late = |cut: &Cut| cut.sample().is_some_and(|it| bounds.is_late(it));
-            let was_late = std::mem::replace(&mut self.was_late, is_late(&start));
             if bounds.skipping != Skipping::Nothing {
                 // No CRC covers an offset. Those at the other cuts are confirmed by the index or their neighbour.
                 let offset =
@@ -149,7 +139,6 @@ impl<'a> Pieces<'a> {
                 }
                 if offset(&end).is_some_and(|it| it <= *bounds.offsets.start())
                     || (end.max_time_before).is_some_and(|it| it < *bounds.times.start())
-                    || (was_late && self.was_late && (is_last || is_late(&end)))
                 {
                     continue;
                 }
@@ -196,7 +185,7 @@ impl<'a> Iterator for Pieces<'a> {
 impl<'a> Cutter<'a> {
     fn new(
         segment: &'a Segment,
-        files: SegmentFiles,
+        files: Arc<SegmentFiles>,
         piece_bytes: u64,
         bounds: &Bounds,
     ) -> io::Result<Self> {
@@ -205,7 +194,7 @@ impl<'a> Cutter<'a> {
         let mut cutter = Self {
             start: Cut::at(&files.log, 0),
             segment,
-            files: Arc::new(files),
+            files,
             file_bytes,
             piece_bytes,
             entries: 0..entries,
@@ -307,16 +296,6 @@ impl Cut {
             header: read.and_then(|()| BatchHeader::parse(&bytes).ok()),
             max_time_before: None,
         }
-    }
-
-    /// The time of the first record after the cut, or a later one of its batch.
-    fn sample(&self) -> Option<i64> {
-        let header = self.header?;
-        Some(match header.attributes.timestamp_type() {
-            TimestampType::LogAppendTime => header.max_timestamp.0,
-            // Compaction may have put a later time into the first field.
-            TimestampType::CreateTime => header.base_timestamp.0.min(header.max_timestamp.0),
-        })
     }
 }
 

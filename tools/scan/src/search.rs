@@ -5,7 +5,7 @@
 //! transactions is thus read once.
 
 use std::io;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 
 use engine::TopicPartition;
 use engine::verify::{Batch, Finding, Kind};
@@ -19,6 +19,7 @@ use protocol::legacy_record_set;
 use crate::filter::record_bytes;
 use crate::in_order::{self, Results};
 use crate::outcomes::Outcomes;
+use crate::period::Period;
 use crate::pieces::{Piece, Pieces, useful_threads};
 use crate::summary::{Counts, Summary};
 use crate::{Bounds, FieldDecoder, Filter, Log, Outcome, Segment};
@@ -31,8 +32,10 @@ const PROGRESS_BYTES: u64 = 16 << 20;
 
 /// What is searched for in the logs of one topic.
 pub struct Search<'a> {
-    /// Offsets and times.
+    /// Offsets and timestamps.
     pub bounds: &'a Bounds,
+    /// The times that stand for a range of offsets in each log, as in Kafka's `offsetsForTimes`.
+    pub period: &'a RangeInclusive<i64>,
     /// The other conditions.
     pub filter: &'a Filter,
     /// Decodes keys and values for the filter and the summary.
@@ -47,6 +50,13 @@ pub enum Event<'a> {
     Lines(&'a Segment, &'a [u8]),
     /// Damage, or a note.
     Finding(&'a Finding),
+    /// The period has ended before the offset `end`, although the timestamp at `offset` is within it.
+    Straggler {
+        /// The first record after the period.
+        end: i64,
+        /// A record shortly after that.
+        offset: i64,
+    },
     /// The position in the log's bytes. It goes back after the search has read ahead.
     Progress(u64),
 }
@@ -124,7 +134,23 @@ enum Message<'a> {
     Failed(io::Error),
 }
 
-impl FoundBatch<'_> {
+impl<'a> FoundBatch<'a> {
+    pub(crate) fn new(
+        log: &'a Log<'_>,
+        segment: &'a Segment,
+        batch: &'a Batch,
+        bytes: &'a [u8],
+    ) -> Self {
+        Self {
+            name: log.name.as_ref(),
+            segment,
+            position: batch.position,
+            header: &batch.header,
+            bytes,
+            outcome: None,
+        }
+    }
+
     /// Its format: 2, or less for a message from before Kafka 0.11.
     pub fn magic(&self) -> i8 {
         self.bytes[MAGIC_AT] as i8
@@ -146,7 +172,7 @@ impl FoundBatch<'_> {
 
     /// Returns the size that the batch would have without compression, or why a record cannot be read.
     #[inline]
-    fn for_each_record(
+    pub(crate) fn for_each_record(
         &self,
         decompressed: &mut Vec<u8>,
         mut each: impl FnMut(&RecordView<'_>),
@@ -177,6 +203,20 @@ impl FoundBatch<'_> {
             _ => BATCH_OVERHEAD + decompressed.len(),
         } as u64)
     }
+
+    /// A producer can send such a batch with a right CRC.
+    pub(crate) fn malformed(&self, cause: &str) -> Finding {
+        let (first, producer) = (self.header.base_offset, self.header.producer_id);
+        Finding {
+            kind: Kind::Bytes,
+            file: self.segment.path.clone(),
+            bytes: self.position..self.position + self.bytes.len() as u64,
+            lost: Default::default(),
+            cause: format!(
+                "the batch at offset {first} of producer {producer} cannot be read: {cause}"
+            ),
+        }
+    }
 }
 
 impl Search<'_> {
@@ -203,17 +243,36 @@ impl Search<'_> {
     }
 
     fn run(&self, log: &Log<'_>, goal: Goal<'_>, report: Report<'_>) -> io::Result<Counts> {
+        let (mut reported_to, mut unknown_from) = (0, None);
+        let period = Period::find(log, self.period, self.bounds, &mut |position, finding| {
+            reported_to = position + 1;
+            report(Event::Finding(finding))
+        })?;
+        let Some(Period { offsets, straggler }) = period else {
+            return Ok(Counts::default());
+        };
+        let (mut first, last) = (*offsets.start(), *offsets.end());
+        if let Some(offset) = straggler {
+            report(Event::Straggler {
+                end: last + 1,
+                offset,
+            })?;
+        }
+        if offsets.is_empty() {
+            return Ok(Counts::default());
+        }
         let threads = self.threads.clamp(1, useful_threads(log));
         let mut workers = Vec::from_iter((0..threads).map(|_| Worker::default()));
         let mut pass = Pass {
             search: self,
             log,
             goal,
-            bounds: self.bounds.clone(),
+            bounds: Bounds {
+                offsets,
+                ..self.bounds.clone()
+            },
             outcomes: None,
         };
-        let (mut reported_to, mut unknown_from) = (0, None);
-        let (mut first, last) = self.bounds.offsets.clone().into_inner();
         loop {
             if let Some(from) = unknown_from {
                 let progress = &mut |bytes| report(Event::Progress(bytes));
@@ -300,7 +359,7 @@ impl Pass<'_> {
                         Ok(Some(found)) => self
                             .visit(worker, &found, &send_lines)
                             .err()
-                            .map(|it| malformed(&found, &it)),
+                            .map(|it| found.malformed(&it)),
                         Ok(None) => None,
                         Err(offset) => {
                             last = Message::Undecided(offset);
@@ -323,7 +382,7 @@ impl Pass<'_> {
             }
         });
         send_lines(&mut worker.lines);
-        read.map(|()| last)
+        read.map(|_| last)
     }
 
     /// Applies the conditions on batches. The error is the offset of a batch whose outcome is not known.
@@ -345,12 +404,8 @@ impl Pass<'_> {
             None => return Err(header.base_offset.0),
         };
         let found = FoundBatch {
-            name: self.log.name.as_ref(),
-            segment,
-            position: batch.position,
-            header,
-            bytes,
             outcome,
+            ..FoundBatch::new(self.log, segment, batch, bytes)
         };
         Ok(outcome
             .is_none_or(|it| filter.wants_outcome(it))
@@ -415,19 +470,5 @@ impl Pass<'_> {
         }
         read?;
         printed.map_err(|it| it.to_string())
-    }
-}
-
-/// A producer can send such a batch with a right CRC.
-fn malformed(batch: &FoundBatch<'_>, cause: &str) -> Finding {
-    let (first, producer) = (batch.header.base_offset, batch.header.producer_id);
-    Finding {
-        kind: Kind::Bytes,
-        file: batch.segment.path.clone(),
-        bytes: batch.position..batch.position + batch.bytes.len() as u64,
-        lost: Default::default(),
-        cause: format!(
-            "the batch at offset {first} of producer {producer} cannot be read: {cause}"
-        ),
     }
 }

@@ -10,8 +10,20 @@ use engine::{PartitionDirectoryKind, TopicPartition, set_aside};
 pub struct LocalLog {
     /// `None` if the name of its directory does not tell.
     pub name: Option<TopicPartition>,
+    /// Set if the log is all segments of this directory.
+    pub directory: Option<PathBuf>,
     /// Oldest first.
     pub segments: Vec<PathBuf>,
+}
+
+/// What a directory has.
+#[derive(Default)]
+pub struct Listing {
+    /// Oldest first.
+    pub segments: Vec<PathBuf>,
+    /// Whether compaction is replacing segments, so that some may be missing.
+    pub has_swap: bool,
+    partitions: Vec<(TopicPartition, PathBuf)>,
 }
 
 /// The logs in a directory, by topic and partition. Of a log directory only the current logs are listed that
@@ -25,13 +37,22 @@ pub fn logs_in(
         // These files may overlap, so each is a log of its own.
         let log = |file: set_aside::SetAsideFile| LocalLog {
             name: name_of(directory),
+            directory: None,
             segments: vec![file.path],
         };
         return Ok(aside.into_iter().map(log).collect());
     }
-    let (own, partitions) = list(directory)?;
-    if !own.segments.is_empty() {
-        return Ok(vec![own]);
+    let Listing {
+        segments,
+        has_swap,
+        partitions,
+    } = list(directory)?;
+    if !segments.is_empty() || has_swap {
+        return Ok(vec![LocalLog {
+            name: name_of(directory),
+            directory: Some(directory.to_owned()),
+            segments,
+        }]);
     }
     if partitions.is_empty() && !directory.join("meta.properties").exists() {
         return Err(io::Error::other(
@@ -41,9 +62,10 @@ pub fn logs_in(
     let mut logs = Vec::new();
     for (name, path) in partitions.into_iter().filter(|it| is_wanted(&it.0)) {
         match list(&path) {
-            Ok((log, _)) => logs.push(LocalLog {
+            Ok(listing) => logs.push(LocalLog {
                 name: Some(name),
-                ..log
+                directory: Some(path),
+                segments: listing.segments,
             }),
             // A node has deleted or moved it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -69,24 +91,20 @@ pub fn base_of(segment: &Path) -> Option<i64> {
     digits.parse().ok().filter(|base| *base >= 0)
 }
 
-/// The segments of a directory, and the partitions in it.
-fn list(directory: &Path) -> io::Result<(LocalLog, Vec<(TopicPartition, PathBuf)>)> {
-    let (mut segments, mut partitions) = (Vec::new(), Vec::new());
+pub fn list(directory: &Path) -> io::Result<Listing> {
+    let mut listing = Listing::default();
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
-        match TopicPartition::from_directory_name(super::file_name(&path)) {
+        let name = super::file_name(&path);
+        match TopicPartition::from_directory_name(name) {
             Some((name, PartitionDirectoryKind::Current)) if path.is_dir() => {
-                partitions.push((name, path))
+                listing.partitions.push((name, path))
             }
-            _ if base_of(&path).is_some() => segments.push(path),
-            _ => {}
+            _ if base_of(&path).is_some() => listing.segments.push(path),
+            _ => listing.has_swap |= name.ends_with(".log.swap"),
         }
     }
-    segments.sort_by_cached_key(|it| base_of(it));
-    partitions.sort_by_cached_key(|(name, _)| (name.topic.clone(), name.partition));
-    let log = LocalLog {
-        name: name_of(directory),
-        segments,
-    };
-    Ok((log, partitions))
+    listing.segments.sort_by_cached_key(|it| base_of(it));
+    (listing.partitions).sort_by_cached_key(|(name, _)| (name.topic.clone(), name.partition));
+    Ok(listing)
 }

@@ -17,9 +17,10 @@ use std::io::{self, IsTerminal, Write};
 use std::path::PathBuf;
 
 use client::terminal;
+use engine::TopicPartition;
 use protocol::topic_name;
 use scan::summary::Summary;
-use scan::{Bounds, Event, FieldDecoder, JsonLines, Log, Printer, Schemas, Search, Skipping, Unit};
+use scan::{Bounds, Event, FieldDecoder, JsonLines, Log, Printer, Schemas, Search, Unit};
 
 use super::DumpLogOptions;
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
@@ -29,8 +30,16 @@ pub use options::SearchOptions;
 use registry::Registry;
 use text_lines::TextLines;
 
-/// An input of up to this size is read to its end, whatever its timestamps suggest.
-const ALWAYS_READ_BYTES_MAX: u64 = 32 << 20;
+const TIMESTAMPS_HINT: &str =
+    "To find records by their own timestamps, use --min-timestamp and --max-timestamp.";
+
+/// A log that is opened when it is its turn.
+struct Input<'a> {
+    name: Option<TopicPartition>,
+    /// Its size when it was listed.
+    bytes: u64,
+    open: Box<dyn Fn() -> ToolResult<Log<'a>> + 'a>,
+}
 
 /// Prints what the search reports.
 struct Output<'a> {
@@ -45,6 +54,7 @@ struct Output<'a> {
     heading: Option<PathBuf>,
     has_matches: bool,
     has_damage: bool,
+    has_stragglers: bool,
 }
 
 /// Returns the exit code: 2 if there is damage, and otherwise 0.
@@ -79,7 +89,7 @@ pub fn run(
     };
     let bucket = Bucket::open(config)?;
     let partitions = remote::select(&bucket, &options.files, given)?;
-    let logs = partitions.iter().map(|it| remote::log(&bucket, it));
+    let logs = partitions.iter().map(|it| remote::input(&bucket, it));
     let logs = logs.collect::<ToolResult<_>>()?;
     let mut has_damage = search(logs, options, bounds, registry.as_ref(), out, errors)?;
     let mut has_doubts = false;
@@ -99,9 +109,9 @@ fn exit_code(has_damage: bool) -> u8 {
 
 /// Returns whether there is damage.
 fn search(
-    mut logs: Vec<Log<'_>>,
+    mut logs: Vec<Input<'_>>,
     options: &DumpLogOptions,
-    mut bounds: Bounds,
+    bounds: Bounds,
     registry: Option<&Registry>,
     out: &mut dyn Write,
     errors: &mut dyn Write,
@@ -114,10 +124,7 @@ fn search(
         )));
     }
     logs.sort_by_cached_key(|it| it.name.as_ref().map(|it| (it.topic.clone(), it.partition)));
-    let total = logs.iter().map(Log::bytes).sum();
-    if total <= ALWAYS_READ_BYTES_MAX && bounds.skipping == Skipping::ExcludedAndLate {
-        bounds.skipping = Skipping::Excluded;
-    }
+    let total = logs.iter().map(|it| it.bytes).sum();
     // The bar is erased before each output. That does not help if another program prints it.
     let new_bar = match given.summary || io::stdout().is_terminal() {
         true => ToolProgressBar::new,
@@ -133,27 +140,24 @@ fn search(
         heading: None,
         has_matches: false,
         has_damage: false,
+        has_stragglers: false,
     };
     for logs in logs.chunk_by(|a, b| topic_of(a) == topic_of(b)) {
         search_topic(logs, options, &bounds, &mut output)?;
     }
     output.check_registry()?;
     output.progress = ToolProgressBar::hidden();
-    if bounds.is_late(i64::MAX) {
-        writeln!(
-            output.errors,
-            "NOTE Parts of the log with later times were not read. Add --read-all if records can be much older than \
-             those around them."
-        )?;
-    }
     if !output.has_matches {
         writeln!(output.errors, "No record matches.")?;
+    }
+    if output.has_stragglers || (given.has_period() && !output.has_matches) {
+        writeln!(output.errors, "{TIMESTAMPS_HINT}")?;
     }
     Ok(output.has_damage)
 }
 
 fn search_topic(
-    logs: &[Log<'_>],
+    logs: &[Input<'_>],
     options: &DumpLogOptions,
     bounds: &Bounds,
     output: &mut Output<'_>,
@@ -164,6 +168,7 @@ fn search_topic(
     let decoder = &FieldDecoder::new(decoded_as, given.formats(), schemas);
     let search = Search {
         bounds,
+        period: &given.period(),
         filter: &given.filter(),
         decoder,
         threads: given.threads(),
@@ -183,13 +188,14 @@ fn search_topic(
         false => &TextLines::new(options, decoder)?,
     };
     let mut summary = Summary::default();
-    for log in logs {
-        let report = &mut |event: Event<'_>| output.report(event);
+    for input in logs {
+        let log = &(input.open)()?;
+        let report = &mut |event: Event<'_>| output.report(log, event);
         match given.summary {
             true => search.summarize(log, &mut summary, report)?,
             false => search.print(log, printer, unit, report)?,
         }
-        output.bytes_before += log.bytes();
+        output.bytes_before += input.bytes;
     }
     if !given.summary {
         return Ok(());
@@ -204,7 +210,7 @@ fn search_topic(
     Ok(output.print(&text)?)
 }
 
-fn topic_of<'a>(log: &'a Log<'_>) -> Option<&'a str> {
+fn topic_of<'a>(log: &'a Input<'_>) -> Option<&'a str> {
     log.name.as_ref().map(|it| &*it.topic)
 }
 
@@ -233,7 +239,7 @@ fn internal_topic(options: &DumpLogOptions) -> Option<&'static str> {
 }
 
 impl Output<'_> {
-    fn report(&mut self, event: Event<'_>) -> io::Result<()> {
+    fn report(&mut self, log: &Log<'_>, event: Event<'_>) -> io::Result<()> {
         self.check_registry()?;
         match event {
             Event::Lines(segment, lines) => {
@@ -247,6 +253,20 @@ impl Output<'_> {
             Event::Finding(finding) => {
                 self.has_damage |= finding.is_damage();
                 crate::segments::print(finding, self.errors)
+            }
+            // One example is enough for a topic with many partitions.
+            Event::Straggler { .. } if self.has_stragglers => Ok(()),
+            Event::Straggler { end, offset } => {
+                self.has_stragglers = true;
+                let name = log
+                    .name
+                    .as_ref()
+                    .map_or("the log".into(), |it| it.to_string());
+                writeln!(
+                    self.errors,
+                    "NOTE In {}, offset {end} is the first after --to-time, but offset {offset} is older.",
+                    terminal::single_line(&name)
+                )
             }
             Event::Progress(bytes) => {
                 self.progress.set_position(self.bytes_before + bytes);

@@ -16,12 +16,15 @@ struct Line {
     options: DumpLogOptions,
 }
 
-pub fn run(arguments: &str) -> String {
+pub fn options_of(arguments: &str) -> DumpLogOptions {
     let words = std::iter::once("dump-log").chain(arguments.split_whitespace());
     let words = crate::option_spellings::normalize(Line::command(), words.map(Into::into));
-    let line = Line::parse_from(words);
+    Line::parse_from(words).options
+}
+
+pub fn run(arguments: &str) -> String {
     let (mut out, mut errors) = (Vec::new(), Vec::new());
-    let code = dump(&line.options, &mut out, &mut errors);
+    let code = dump(&options_of(arguments), &mut out, &mut errors);
     let here = std::env::current_dir().unwrap();
     let errors = String::from_utf8(errors)
         .unwrap()

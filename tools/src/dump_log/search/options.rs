@@ -3,6 +3,7 @@
 //! None is the start of one of Kafka's options, since that is an abbreviation of it: `--key` is
 //! `--key-decoder-class`.
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::thread;
 
@@ -30,12 +31,19 @@ pub struct SearchOptions {
     /// The last offset.
     #[arg(long, value_name = "OFFSET", value_parser = value_parser!(i64).range(0..))]
     to_offset: Option<i64>,
-    /// The earliest time, such as 2026-01-31T14:02, or milliseconds since 1970. Without a zone it is UTC.
+    /// Begin each partition at the first record with this time or a later one, as Kafka's offsets for times do. A
+    /// time is like 2026-01-31T14:02, or milliseconds since 1970. Without a zone it is UTC.
     #[arg(long, value_name = "TIME", value_parser = time::parse)]
     from_time: Option<Period>,
-    /// The latest time. It includes the whole day, minute or second that it names.
+    /// End each partition before the first record that is later than this day, minute or second.
     #[arg(long, value_name = "TIME", value_parser = time::parse)]
     to_time: Option<Period>,
+    /// Only records with this timestamp or a later one.
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    min_timestamp: Option<Period>,
+    /// Only records with this timestamp or an earlier one, wherever they are. It reads the log to its end.
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    max_timestamp: Option<Period>,
     /// Only the batches of these producers; -1 stands for those that are not idempotent.
     #[arg(
         long,
@@ -85,7 +93,7 @@ pub struct SearchOptions {
     /// Print figures about the matching records of each topic, and not the records.
     #[arg(long)]
     pub summary: bool,
-    /// Read everything, and do not trust the indexes or the order of timestamps.
+    /// Read everything, and do not trust the indexes.
     #[arg(long)]
     read_all: bool,
     /// The number of threads that read [default: one for each core].
@@ -120,20 +128,37 @@ impl SearchOptions {
         let offsets = self.from_offset.unwrap_or(i64::MIN)..=self.to_offset.unwrap_or(i64::MAX);
         ToolError::usage_if(offsets.is_empty(), "--from-offset is after --to-offset.")?;
         // A record without a timestamp has -1, and is at no time.
-        let earliest = if self.to_time.is_some() { 0 } else { i64::MIN };
-        let first = self.from_time.map_or(earliest, |it| it.first_ms);
-        let times = first..=self.to_time.map_or(i64::MAX, |it| it.last_ms);
-        ToolError::usage_if(times.is_empty(), "--from-time is after --to-time.")?;
+        let earliest = if self.max_timestamp.is_some() {
+            0
+        } else {
+            i64::MIN
+        };
+        let first = self.min_timestamp.map_or(earliest, |it| it.first_ms);
+        let times = first..=self.max_timestamp.map_or(i64::MAX, |it| it.last_ms);
+        ToolError::usage_if(
+            times.is_empty(),
+            "--min-timestamp is after --max-timestamp.",
+        )?;
+        ToolError::usage_if(self.period().is_empty(), "--from-time is after --to-time.")?;
         let skipping = if self.read_all {
             Skipping::Nothing
         } else {
-            Skipping::ExcludedAndLate
+            Skipping::Excluded
         };
         Ok(Bounds {
             offsets,
             times,
             skipping,
         })
+    }
+
+    pub fn period(&self) -> RangeInclusive<i64> {
+        let first = self.from_time.map_or(i64::MIN, |it| it.first_ms);
+        first..=self.to_time.map_or(i64::MAX, |it| it.last_ms)
+    }
+
+    pub fn has_period(&self) -> bool {
+        self.from_time.is_some() || self.to_time.is_some()
     }
 
     pub fn filter(&self) -> Filter {

@@ -3,9 +3,11 @@
 //! The copies of different leaders can overlap, and an unclean election can replace their ends. A log has each
 //! offset once, from the copies that a restore would use.
 
+use std::collections::HashMap;
+use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use engine::TopicPartition;
 use protocol::ids::PartitionIndex;
@@ -15,12 +17,16 @@ use remote::restore::Survey;
 use scan::{Bounds, Log, Segment, SegmentFiles, Skipping};
 use tiering::History;
 
-use super::SearchOptions;
+use super::{Input, SearchOptions};
 use crate::tiered::bucket::{Bucket, Selected};
 use crate::tiered::completeness;
 use crate::tool_error::ToolResult;
 
+/// A log keeps its first downloads, since a search by time looks up its start and its end before it reads.
+const KEPT_DOWNLOADS_MAX: usize = 2;
+
 /// A segment with the offsets that the log takes from it.
+#[derive(Clone)]
 struct Copy<'a> {
     stored: &'a Stored,
     segment: Arc<tiering::Segment>,
@@ -40,24 +46,42 @@ pub fn select(
     Ok(partitions)
 }
 
-pub fn log<'a>(bucket: &'a Bucket, partition: &'a Selected) -> ToolResult<Log<'a>> {
+pub fn input<'a>(bucket: &'a Bucket, partition: &'a Selected) -> ToolResult<Input<'a>> {
     let (name, copies) = (&partition.0[0].name, copies(bucket, partition)?);
+    let name = TopicPartition::new(&name.topic, PartitionIndex(name.partition));
+    Ok(Input {
+        name: Some(name.clone()),
+        bytes: copies.iter().map(|it| u64::from(it.segment.size)).sum(),
+        open: Box::new(move || Ok(log(bucket, name.clone(), copies.clone()))),
+    })
+}
+
+fn log<'a>(bucket: &'a Bucket, name: TopicPartition, copies: Vec<Copy<'a>>) -> Log<'a> {
+    let kept = Mutex::new(HashMap::<usize, Arc<SegmentFiles>>::new());
     let segments = copies.iter().map(|it| Segment {
         path: format!("{}.log", it.stored.stem).into(),
         base: it.segment.start.0,
         offsets: it.offsets.clone(),
         bytes: it.segment.size.into(),
     });
-    Ok(Log {
-        name: Some(TopicPartition::new(
-            &name.topic,
-            PartitionIndex(name.partition),
-        )),
+    Log {
+        name: Some(name),
         segments: segments.collect(),
         open: Box::new(move |index, bounds| {
-            open(bucket, &copies[..=index], bounds).map_err(|it| io::Error::other(it.to_string()))
+            let mut kept = kept.lock().expect("lock poisoned");
+            if let Some(files) = kept.get(&index) {
+                return Ok(Some(files.clone()));
+            }
+            let files = open(bucket, &copies[index], bounds);
+            let files = files
+                .map_err(|it| io::Error::other(it.to_string()))?
+                .map(Arc::new);
+            if kept.len() < KEPT_DOWNLOADS_MAX {
+                kept.extend(files.clone().map(|it| (index, it)));
+            }
+            Ok(files)
         }),
-    })
+    }
 }
 
 fn copies<'a>(bucket: &Bucket, partition: &'a Selected) -> ToolResult<Vec<Copy<'a>>> {
@@ -86,18 +110,9 @@ fn copies<'a>(bucket: &Bucket, partition: &'a Selected) -> ToolResult<Vec<Copy<'
     Ok(copies)
 }
 
-/// Downloads the last of `copies`, unless it is too early or too late.
-fn open(bucket: &Bucket, copies: &[Copy<'_>], bounds: &Bounds) -> ToolResult<Option<SegmentFiles>> {
-    let (copy, before) = copies.split_last().expect("the index is valid");
+/// Downloads a segment, unless all its records are too early.
+fn open(bucket: &Bucket, copy: &Copy<'_>, bounds: &Bounds) -> ToolResult<Option<SegmentFiles>> {
     if bounds.skipping != Skipping::Nothing && copy.segment.max_timestamp.0 < *bounds.times.start()
-    {
-        return Ok(None);
-    }
-    if before.last().is_some_and(|it| bounds.is_late(it.segment.max_timestamp.0))
-        // The download reports what is wrong with the indexes.
-        && let Ok(indexes) = block_on(bucket.store.indexes(&copy.segment))
-        && let Some(first_time) = indexes.time.first_chunk()
-        && bounds.is_late(i64::from_be_bytes(*first_time))
     {
         return Ok(None);
     }
@@ -105,7 +120,7 @@ fn open(bucket: &Bucket, copies: &[Copy<'_>], bounds: &Bounds) -> ToolResult<Opt
         return Ok(None);
     };
     // The files are deleted at once, and take space until they are closed.
-    let mut files = SegmentFiles::open(&download.log)?;
+    let mut files = SegmentFiles::new(File::open(&download.log)?, &download.log);
     files.kept = copy.offsets.clone();
     Ok(Some(files))
 }

@@ -1,7 +1,7 @@
 //! Searches logs that the tests write, and those that Kafka has written for `fixtures/dump_log`.
 
 use std::fs::{self, OpenOptions};
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::PathBuf;
 
 use protocol::batch::control::{EndTransactionMarker, TransactionResult};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use test_rng::{Rng, seeds, with_seed};
 
-use crate::dump_log::tests::run;
+use crate::dump_log::tests::{options_of, run};
 
 const FIXTURES: &str = "fixtures/dump_log";
 
@@ -135,7 +135,12 @@ fn in_transaction(producer: i64) -> BatchOptions {
 #[track_caller]
 fn json_of(output: &str) -> Vec<Value> {
     let lines = output.strip_suffix("EXIT 0\n").expect(output).lines();
-    let lines = lines.filter(|it| *it != "ERR No record matches.");
+    let hints = [
+        "ERR No record matches.",
+        "ERR NOTE In t-0",
+        "ERR To find records",
+    ];
+    let lines = lines.filter(|it| !hints.iter().any(|hint| it.starts_with(hint)));
     lines
         .map(|it| serde_json::from_str(it).expect(it))
         .collect()
@@ -235,10 +240,22 @@ fn random_searches_find_what_was_written() {
                 filter(format!("--to-offset {}", offset + 200), &|at, _| {
                     at <= offset + 200
                 });
-                filter(format!("--from-time {time}"), &|_, it| it.time >= time);
-                filter(format!("--to-time {}", time + 999), &|_, it| {
+                let offset_for = |time| {
+                    let first = written
+                        .iter()
+                        .position(|it| !it.outcome.is_empty() && it.time >= time);
+                    first.unwrap_or(written.len()) as i64
+                };
+                let period = offset_for(time)..offset_for(time + 1000);
+                filter(format!("--from-time {time}"), &|at, _| at >= period.start);
+                filter(format!("--to-time {}", time + 999), &|at, _| {
+                    at < period.end
+                });
+                filter(format!("--min-timestamp {time}"), &|_, it| it.time >= time);
+                filter(format!("--max-timestamp {}", time + 999), &|_, it| {
                     it.time <= time + 999
                 });
+                filter("--read-all".into(), &|_, _| true);
                 filter(format!("--with-key k{key}"), &|_, it| it.key == key);
                 filter("--producer-id -1,2".into(), &|_, it| {
                     [-1, 2].contains(&it.producer)
@@ -272,27 +289,122 @@ fn random_searches_find_what_was_written() {
 }
 
 #[test]
-fn a_large_log_is_searched_past_a_record_from_the_future() {
-    let (mut log, value) = (TestLog::new(), vec![b'x'; 16 << 10]);
-    for offset in 0..2200 {
-        let time = match offset {
-            0 => i64::MAX,
-            1500..1530 | 2002 => 100,
-            _ => offset,
+fn times_stand_for_offsets_and_timestamps_are_found_anywhere() {
+    let mut log = TestLog::new();
+    for time in [1, 3, 2, 5, 4, 6] {
+        let record = NewRecord {
+            timestamp: TimestampMs(time),
+            ..record(b"k", None)
         };
-        log.write(
-            BatchOptions::default(),
-            &[NewRecord {
-                timestamp: TimestampMs(time),
-                ..record(b"k", Some(&value))
-            }],
+        log.write(BatchOptions::default(), &[record]);
+    }
+    for (options, offsets) in [
+        ("--to-time 2", &[0][..]),
+        ("--from-time 3 --to-time 4", &[1, 2]),
+        ("--from-time 5", &[3, 4, 5]),
+        ("--from-time 7", &[]),
+        ("--min-timestamp 3 --max-timestamp 4", &[1, 4]),
+    ] {
+        assert_eq!(log.offsets(options), offsets, "{options}");
+    }
+    let output = log.run("--from-time 3 --to-time 4");
+    let note = "offset 3 is the first after --to-time, but offset 4 is older";
+    assert!(
+        output.contains(note) && output.contains("--max-timestamp"),
+        "{output}"
+    );
+    assert!(!log.run("--to-time 5").contains("ERR"));
+}
+
+#[test]
+fn a_marker_among_older_events_ends_no_period() {
+    let mut log = TestLog::new();
+    log.write(in_transaction(7), &[record(b"k", None)]);
+    let marker = EndTransactionMarker {
+        result: TransactionResult::Commit,
+        coordinator_epoch: 0,
+    };
+    log.append(marker.batch(ProducerId(7), ProducerEpoch(0), TimestampMs(9000)));
+    log.write(in_transaction(7), &[record(b"k", None)]);
+    assert_eq!(log.offsets("--from-time 1000 --to-time 1000"), [0, 1, 2]);
+}
+
+#[test]
+fn segments_are_one_log_however_they_are_named() {
+    let mut log = TestLog::new();
+    log.write(in_transaction(7), &[record(b"k", None)]);
+    let first = log.file("log").display().to_string();
+    log.roll();
+    log.end_transaction(7, TransactionResult::Abort);
+    let (second, all) = (log.file("log"), log.directory.path().display());
+    for files in [
+        format!("{},{first},{first}", second.display()),
+        format!("{first},{all},{all}/t-0/"),
+    ] {
+        let options = "--outcome aborted,open --output json";
+        let found = json_of(&run(&format!("--files {files} {options}")));
+        assert!(
+            found.len() == 1 && found[0]["outcome"] == "aborted",
+            "{found:?}"
         );
     }
-    let search = "--from-time 100 --to-time 100 --skip-values";
-    let sampled = log.run(search);
-    assert_eq!(sampled.matches("| offset: ").count(), 31, "{sampled}");
-    assert!(sampled.contains("Add --read-all"), "{sampled}");
-    assert_eq!(log.offsets(&format!("{search} --read-all")).len(), 32);
+}
+
+/// Collects the output, and acts before its first line.
+struct Interrupted<F>(Option<F>, Vec<u8>);
+
+impl<F: FnOnce()> Write for Interrupted<F> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if let Some(act) = self.0.take() {
+            act();
+        }
+        self.1.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn compaction_during_a_search_hides_no_record() {
+    let (mut log, mut files) = (TestLog::new(), Vec::new());
+    for _ in 0..20 {
+        log.roll();
+        log.write(BatchOptions::default(), &[record(b"k", Some(b"v"))]);
+        files.push(log.file("log"));
+    }
+    let merge = || {
+        let merged = Vec::from_iter(files.iter().flat_map(|it| fs::read(it).unwrap()));
+        files.iter().for_each(|it| fs::remove_file(it).unwrap());
+        fs::write(&files[0], merged).unwrap();
+    };
+    let directory = log.directory.path().display();
+    let options = options_of(&format!("--files {directory} --output json"));
+    let mut out = Interrupted(Some(merge), Vec::new());
+    assert_eq!(super::run(&options, &mut out, &mut io::sink()).unwrap(), 0);
+    assert_eq!(String::from_utf8(out.1).unwrap().lines().count(), 20);
+
+    fs::rename(&files[0], files[0].with_extension("log.swap")).unwrap();
+    let output = log.run("--summary");
+    assert!(
+        output.contains("compaction has not finished") && output.ends_with("EXIT 1\n"),
+        "{output}"
+    );
+}
+
+#[test]
+fn a_wrong_length_is_reported_and_its_records_are_found() {
+    let log = TestLog::with_values(&[b"first", b"second"]);
+    let mut bytes = fs::read(log.file("log")).unwrap();
+    bytes[9] ^= 1;
+    fs::write(log.file("log"), &bytes).unwrap();
+    for options in ["--from-offset 0", "--from-time 0 --to-time 1000"] {
+        let output = log.run(options);
+        let counts =
+            ["has a wrong length", "payload:", "EXIT 2"].map(|it| output.matches(it).count());
+        assert_eq!(counts, [1, 2, 1], "{output}");
+    }
 }
 
 #[test]
@@ -578,6 +690,10 @@ fn mistakes_are_named() {
         ("--topic u --partition 3", "Found no partition 3 of u"),
         ("--from-offset 2 --to-offset 1", "is after --to-offset"),
         ("--from-time 2 --to-time 1", "is after --to-time"),
+        (
+            "--min-timestamp 2 --max-timestamp 1",
+            "is after --max-timestamp",
+        ),
         ("--summary --max-bytes 5", "cannot be used in a search"),
         ("--key k", "use --with-key"),
         ("--key k --from-offset 0", "use --with-key"),

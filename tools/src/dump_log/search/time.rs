@@ -13,6 +13,10 @@ pub struct Period {
 pub fn parse(text: &str) -> Result<Period, &'static str> {
     const EXPECTED: &str = "expected a time such as 2026-01-31, 2026-01-31T14:02 or \
                             2026-01-31T14:02:03.004+01:00, or milliseconds since 1970";
+    // As milliseconds, these are in early 1970, and a search would silently match everything or nothing.
+    if let Ok(1_000_000_000..10_000_000_000i64) = text.parse() {
+        return Err("this looks like seconds since 1970; append 000 for milliseconds");
+    }
     if let Ok(first_ms @ 0..) = text.parse() {
         return Ok(Period {
             first_ms,
@@ -56,6 +60,7 @@ mod tests {
             "",
             "14:02",
             "-1",
+            "1769868123",
             "1970-13-01",
             "1970-01-01T24:00",
             "1970-01-0é",
