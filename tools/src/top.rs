@@ -91,7 +91,9 @@ fn show(options: &TopOptions) -> ToolResult {
         writeln!(out, "{}", to_json(&cluster, &shown, options.limit))?;
     } else {
         let shown = shown.iter().filter(|_| cluster.sum.end_ms.is_some());
-        let tables: Vec<_> = shown.map(|it| it.table(&cluster.sum)).collect();
+        let tables: Vec<_> = shown
+            .map(|it| it.table(&cluster.sum, options.sort))
+            .collect();
         print(&views::headings(&cluster), &tables, options.limit, &mut out)?;
     }
     match cluster.sum.end_ms {

@@ -14,7 +14,7 @@ use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher, RandomState};
 use std::rc::Rc;
 use std::sync::{Arc, LazyLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use status::traffic::Traffic;
 
@@ -27,6 +27,8 @@ use crate::state::partition_key::TopicIdPartition;
 const NAME_BYTES_MAX: usize = 256;
 /// The counters of this many connections are moved to the lists of names at once.
 const ACTIVE_MAX: usize = 512;
+/// The delays of further connections count at once, and not as they pass.
+const THROTTLED_MAX: usize = 4096;
 
 /// Random, so that no client can choose a name with the hash of another.
 static NAME_HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
@@ -40,6 +42,8 @@ thread_local! {
 struct ShardCounters {
     /// Those whose counts are not in `clients` and `users` yet.
     active: Vec<Rc<ClientCounters>>,
+    /// Those with a delay that is not counted yet. A delay may last many intervals, in which its client sends nothing.
+    throttled: Vec<Rc<ClientCounters>>,
     clients: Heaviest<Arc<ClientName>>,
     users: Heaviest<Arc<ClientName>>,
     partitions: TrustedKeyMap<TopicIdPartition, Traffic>,
@@ -59,6 +63,8 @@ pub struct ClientCounters {
     user_hash: u64,
     /// `Some` while it is among the shard's active ones.
     counts: Cell<Option<Traffic>>,
+    /// From when to when it is delayed, without what is counted. `Some` while it is among the shard's throttled ones.
+    delay: Cell<Option<(Instant, Instant)>>,
 }
 
 /// The counts of one shard in one interval.
@@ -90,14 +96,46 @@ impl ClientCounters {
             client_hash: NAME_HASHER.hash_one((user, client_id)),
             user_hash: NAME_HASHER.hash_one(user),
             counts: Cell::new(None),
+            delay: Cell::new(None),
         })
     }
 
     /// Counts a request that is complete.
     #[inline]
     pub fn on_request(self: Rc<Self>, mut traffic: Traffic) {
-        let earlier = self.counts.get();
         traffic.requests = 1.0;
+        if traffic.throttle_ms > 0.0 {
+            traffic.throttle_ms = self.begin_delay(traffic.throttle_ms, Instant::now());
+        }
+        self.add(traffic);
+    }
+
+    /// Returns the milliseconds that count now. A new delay replaces what is left of the last one.
+    #[cold]
+    fn begin_delay(self: &Rc<Self>, delay_ms: f64, now: Instant) -> f64 {
+        if self.delay.get().is_none() {
+            if with_counters(|it| it.throttled.len()) == THROTTLED_MAX {
+                return delay_ms;
+            }
+            with_counters(|it| it.throttled.push(self.clone()));
+        }
+        let passed_ms = self.take_passed_delay(now);
+        let end = now + Duration::from_secs_f64(delay_ms / 1000.0);
+        self.delay.set(Some((now, end)));
+        passed_ms
+    }
+
+    fn take_passed_delay(&self, now: Instant) -> f64 {
+        let Some((start, end)) = self.delay.take() else {
+            return 0.0;
+        };
+        self.delay.set((now < end).then_some((now, end)));
+        (end.min(now) - start).as_secs_f64() * 1000.0
+    }
+
+    #[inline]
+    fn add(self: Rc<Self>, mut traffic: Traffic) {
+        let earlier = self.counts.get();
         traffic += earlier.unwrap_or_default();
         self.counts.set(Some(traffic));
         if earlier.is_none() {
@@ -126,6 +164,7 @@ impl ShardInterval {
     /// Ends the interval of the shard that calls it, and begins the next. The first call only begins one.
     pub fn take() -> Option<ShardInterval> {
         let (now, totals) = (Instant::now(), ShardTotals::take());
+        count_passed_delays(now);
         with_counters(|counters| {
             counters.list_active();
             let partitions: Vec<_> = counters.partitions.drain().collect();
@@ -141,6 +180,18 @@ impl ShardInterval {
             })
         })
     }
+}
+
+fn count_passed_delays(now: Instant) {
+    let mut throttled = with_counters(|it| std::mem::take(&mut it.throttled));
+    throttled.retain(|client| {
+        client.clone().add(Traffic {
+            throttle_ms: client.take_passed_delay(now),
+            ..Traffic::default()
+        });
+        client.delay.get().is_some()
+    });
+    with_counters(|it| it.throttled = throttled);
 }
 
 impl ShardCounters {
@@ -173,6 +224,20 @@ fn cut(name: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_delay_counts_in_each_interval_as_it_passes() {
+        let (client, began) = (ClientCounters::new("alice", "slow"), Instant::now());
+        assert_eq!(client.begin_delay(12_000.0, began), 0.0);
+        let counted = [5, 10, 15, 20].map(|seconds| {
+            count_passed_delays(began + Duration::from_secs(seconds));
+            with_counters(|it| {
+                it.list_active();
+                it.clients.take().total().throttle_ms
+            })
+        });
+        assert_eq!(counted, [5000.0, 5000.0, 2000.0, 0.0]);
+    }
 
     #[test]
     fn a_heavy_client_and_its_user_are_exact_among_a_million_ids() {

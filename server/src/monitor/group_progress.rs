@@ -106,7 +106,11 @@ impl GroupInTopic {
             let found = earlier.binary_search_by_key(&index, |it| it.index);
             let before = found.ok().map(|at| earlier[at]);
             if let Some(before) = before {
-                // A reset may move a commit back, or beyond the end.
+                if committed < before.committed {
+                    // The rates from before a reset say nothing about the time to catch up.
+                    self.marks.clear();
+                }
+                // A reset may also move a commit beyond the end.
                 self.written += (end - before.end).max(0) as f64;
                 self.read += (committed.min(end) - before.committed.min(before.end)).max(0) as f64;
             }
@@ -154,6 +158,11 @@ pub(super) fn add_samples(samples: &mut MetricSamplesOfScrape, groups: &[GroupPr
         let id = MetricLabelValue::from(&it.group).shortened();
         let labels = [(&id).into(), (&it.topic).into()];
         samples.add(MetricSeries::GroupLagSeconds, &labels, it.lag_seconds);
+        samples.add(
+            MetricSeries::GroupLagIsLowerBound,
+            &labels,
+            it.is_lower_bound,
+        );
         samples.add(MetricSeries::GroupWriteRate, &labels, it.write_rate);
         samples.add(MetricSeries::GroupReadRate, &labels, it.read_rate);
         if let Some(seconds) = it.catch_up_seconds() {
@@ -213,6 +222,12 @@ mod tests {
     fn a_group_that_is_one_commit_behind_keeps_up() {
         let reader = progress_after(300, |s| ((s - 5).max(0) * 10, s * 10));
         assert_eq!((reader.lag, reader.catch_up_seconds()), (50, Some(0.0)));
+    }
+
+    #[test]
+    fn a_reset_forward_and_back_is_no_reading() {
+        let reset = progress_after(130, |s| (if s == 110 { 1100 } else { 0 }, s * 10));
+        assert_eq!((reset.read_rate, reset.write_rate), (0.0, 10.0));
     }
 
     #[test]

@@ -127,7 +127,7 @@ pub struct Traffic {
     pub requests: f64,
     /// The requests with an error in their response.
     pub errors: f64,
-    /// The delays that quotas have imposed.
+    /// The time for which quotas have delayed connections.
     pub throttle_ms: f64,
 }
 
@@ -256,8 +256,9 @@ impl GroupProgress {
         self.read_rate += other.read_rate;
     }
 
-    /// Puts those with the longest lag first.
+    /// Puts those with the longest lag first. A lag whose length is not known may be the longest.
     pub fn sort(groups: &mut [GroupProgress]) {
-        groups.sort_by(|a, b| (b.lag_seconds.total_cmp(&a.lag_seconds)).then(b.lag.cmp(&a.lag)));
+        let key = |it: &GroupProgress| (it.is_lower_bound, it.lag_seconds as i64, it.lag);
+        groups.sort_by_key(|it| std::cmp::Reverse(key(it)));
     }
 }

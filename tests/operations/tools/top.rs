@@ -247,6 +247,8 @@ fn a_terminal_of_any_size_leads_from_a_topic_to_its_keys() {
     terminal.wait_for(&["MOST-FREQUENT-KEY", "\nhot ", "90.0%", "5005"], || ());
     terminal.press("Escape");
     terminal.wait_for(&["partitions by bytes"], || ());
+    (0..4).for_each(|_| terminal.press("s"));
+    terminal.wait_for(&["partitions by requests", "PARTITION  REQ/s"], || ());
     terminal.press("q");
     let ended = terminal.wait_for(&["status 0, icanon"], || ());
     assert!(!ended.contains("chiplog top"), "{ended}");

@@ -78,6 +78,10 @@ pub enum Content<'a> {
 impl<'a> FieldDecoder<'a> {
     /// `formats` are those of keys and of values.
     pub fn new(topic: &str, formats: [Format; 2], schemas: Option<&'a dyn Schemas>) -> Self {
+        // The formats of a user's records do not apply to the internal topics beside them.
+        let is_internal = Decoder::new(topic, Default::default()).is_internal();
+        let applies = |format| !is_internal || format == Format::Bytes;
+        let formats = formats.map(|it| if applies(it) { it } else { Format::Auto });
         let chosen = formats.map(|format| match format {
             Format::Auto | Format::Schema => ChosenFormat::Auto,
             Format::Text | Format::Json | Format::Bytes => ChosenFormat::Bytes,
@@ -224,5 +228,18 @@ impl fmt::Display for Field<'_> {
             Content::Text(text) => f.write_str(text),
             Content::Bytes(bytes) => write!(f, "{BASE64_PREFIX}{}", base64::encode(bytes)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn internal_topics_keep_their_own_formats() {
+        let formats = |topic| FieldDecoder::new(topic, [Format::Bytes, Format::Json], None).formats;
+        assert!(formats("orders") == [Format::Bytes, Format::Json]);
+        assert!(formats("__cluster_metadata") == [Format::Bytes, Format::Auto]);
+        assert!(formats("__consumer_offsets") == [Format::Bytes, Format::Auto]);
     }
 }

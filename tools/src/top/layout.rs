@@ -39,6 +39,15 @@ impl Table {
         self
     }
 
+    /// Moves the column with this heading, if there is one.
+    #[must_use]
+    pub fn with_second(mut self, heading: &str) -> Table {
+        if let Some(at) = self.0.iter().position(|it| it.cells[0] == heading) {
+            self.0[1..=at].rotate_right(1);
+        }
+        self
+    }
+
     /// The number of rows.
     pub fn len(&self) -> usize {
         self.0.first().map_or(0, |it| it.cells.len() - 1)

@@ -34,11 +34,17 @@ pub enum Order {
     /// The bytes in and out.
     #[default]
     Bytes,
+    /// The bytes in.
+    In,
+    /// The bytes out.
+    Out,
     /// The records in and out.
     Records,
     Requests,
     Errors,
     Throttling,
+    /// Of brokers and shards.
+    Busy,
 }
 
 impl View {
@@ -70,7 +76,19 @@ impl View {
         })
     }
 
-    pub fn table(self, report: &Report) -> Table {
+    /// The column of the order follows the names if a narrow terminal might lack it otherwise.
+    pub fn table(self, report: &Report, order: Order) -> Table {
+        let table = self.columns(report);
+        match order {
+            Order::Bytes | Order::In | Order::Out | Order::Records => table,
+            Order::Requests => table.with_second("REQ/s"),
+            Order::Errors => table.with_second("ERR/s"),
+            Order::Throttling => table.with_second("THROTTLE-ms/s"),
+            Order::Busy => table.with_second("BUSY"),
+        }
+    }
+
+    fn columns(self, report: &Report) -> Table {
         let rows = self.rows(report).unwrap_or_default();
         let of = |cell: fn(&Row) -> String| rows.iter().map(cell);
         let rate = |of: fn(&Traffic) -> f64| rows.iter().map(move |it| short(of(&it.rates)));
@@ -113,6 +131,9 @@ pub fn name_of(value: &impl ValueEnum) -> String {
 pub fn sort(report: &mut Report, order: Order) {
     let figure = |row: &Row| match order {
         Order::Bytes => row.rates.bytes_in + row.rates.bytes_out,
+        Order::In => row.rates.bytes_in,
+        Order::Out => row.rates.bytes_out,
+        Order::Busy => row.busy.unwrap_or_default(),
         Order::Records => row.rates.records_in + row.rates.records_out,
         Order::Requests => row.rates.requests,
         Order::Errors => row.rates.errors,

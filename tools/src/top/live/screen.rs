@@ -212,7 +212,7 @@ impl Screen {
             (None, None) => (vec!["Asking the brokers".to_owned()], Vec::new()),
             (None, Some(cluster)) => {
                 let shown = self.view.map_or(OVERVIEW.to_vec(), |it| vec![it]);
-                let tables = shown.iter().map(|it| it.table(&cluster.sum));
+                let tables = shown.iter().map(|it| it.table(&cluster.sum, self.order));
                 (views::headings(cluster), tables.collect())
             }
         }
