@@ -6,7 +6,6 @@ pub mod response_queue;
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use node::TopicIdPartition;
@@ -220,14 +219,6 @@ impl ApiRequest {
         encoder
     }
 
-    /// Counts a delay that a quota imposes, for the client.
-    pub fn count_throttling(&self, delay: Duration) {
-        self.metrics.add_traffic(Traffic {
-            throttle_ms: delay.as_secs_f64() * 1000.0,
-            ..Traffic::default()
-        });
-    }
-
     /// Counts the records that the response has of a partition, for that and for the client.
     pub fn count_sent(&self, key: TopicIdPartition, bytes: usize, records: f64) {
         let traffic = Traffic {
@@ -261,7 +252,7 @@ impl ApiRequest {
                     errors: has_error.into(),
                     ..Traffic::default()
                 });
-                self.count_throttling(self.quotas.throttle_time());
+                self.metrics.on_throttled(self.quotas.throttle_time());
                 Ok(EncodedResponse {
                     pieces: pieces(encoder.finish(), slice, self.permit.take()),
                     metrics: self.metrics.clone(),

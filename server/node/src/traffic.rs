@@ -5,7 +5,7 @@
 //! 2. At the end of an interval `server/monitor/traffic` takes each shard's [`ShardInterval`].
 //! 3. `interval` adds them on another thread, and `state/recent_traffic` keeps the result for requests.
 //!
-//! Memory is allocated when a connection first uses a client id, and while the lists grow; not for each request.
+//! Memory is allocated when a connection begins or changes its client id, and while the lists grow; not for each request.
 
 mod heaviest;
 pub mod interval;
@@ -104,7 +104,9 @@ impl ClientCounters {
     #[inline]
     pub fn on_request(self: Rc<Self>, mut traffic: Traffic) {
         traffic.requests = 1.0;
-        if traffic.throttle_ms > 0.0 {
+        // Records without a delay show that the quota was raised.
+        let ends_delay = self.delay.get().is_some() && traffic.bytes_in + traffic.bytes_out > 0.0;
+        if traffic.throttle_ms > 0.0 || ends_delay {
             traffic.throttle_ms = self.begin_delay(traffic.throttle_ms, Instant::now());
         }
         self.add(traffic);
@@ -185,11 +187,14 @@ impl ShardInterval {
 fn count_passed_delays(now: Instant) {
     let mut throttled = with_counters(|it| std::mem::take(&mut it.throttled));
     throttled.retain(|client| {
+        // This list holds it, and so does that of the active ones if it has counts.
+        let has_connection =
+            Rc::strong_count(client) > 1 + usize::from(client.counts.get().is_some());
         client.clone().add(Traffic {
             throttle_ms: client.take_passed_delay(now),
             ..Traffic::default()
         });
-        client.delay.get().is_some()
+        has_connection && client.delay.get().is_some()
     });
     with_counters(|it| it.throttled = throttled);
 }
@@ -237,6 +242,27 @@ mod tests {
             })
         });
         assert_eq!(counted, [5000.0, 5000.0, 2000.0, 0.0]);
+    }
+
+    #[test]
+    fn a_delay_ends_with_its_connection_or_with_undelayed_records() {
+        let [closed, raised, waiting] = ["a", "b", "c"].map(|id| ClientCounters::new("alice", id));
+        for client in [&closed, &raised, &waiting] {
+            client.clone().on_request(Traffic {
+                throttle_ms: 600_000.0,
+                ..Traffic::default()
+            });
+        }
+        drop(closed);
+        raised.clone().on_request(Traffic {
+            bytes_in: 1.0,
+            ..Traffic::default()
+        });
+        waiting.clone().on_request(Traffic::default());
+        count_passed_delays(Instant::now());
+        with_counters(|it| {
+            assert!(matches!(&it.throttled[..], [only] if Rc::ptr_eq(only, &waiting)))
+        });
     }
 
     #[test]

@@ -256,9 +256,12 @@ impl GroupProgress {
         self.read_rate += other.read_rate;
     }
 
-    /// Puts those with the longest lag first. A lag whose length is not known may be the longest.
+    /// Puts those with the longest lag first. Before them come those that do not read, and whose lag may be longer than is known.
     pub fn sort(groups: &mut [GroupProgress]) {
-        let key = |it: &GroupProgress| (it.is_lower_bound, it.lag_seconds as i64, it.lag);
+        let key = |it: &GroupProgress| {
+            let may_be_longest = it.is_lower_bound && it.read_rate == 0.0;
+            (may_be_longest, it.lag_seconds as i64, it.lag)
+        };
         groups.sort_by_key(|it| std::cmp::Reverse(key(it)));
     }
 }

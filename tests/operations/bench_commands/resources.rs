@@ -31,7 +31,7 @@ fn assert_cpu_time_is_the_nodes(node: &Node, options: &str) {
     let reported = run["brokers"]["cpu_seconds"].as_f64().unwrap_or(0.0);
     let problems = &run["measuring_problems"];
     assert!(
-        reported > 0.0 && reported <= used + 0.02,
+        reported > used / 50.0 && reported <= used + 0.02,
         "{reported} of {used} s: {problems}"
     );
     assert!(run["brokers"]["rss_peak_mib"].as_f64() > Some(1.0));

@@ -26,6 +26,8 @@ const DEAD_LETTER_SERIES_HEADING: &str = "Dead-letter topics";
 const OF_CLEANER: &str = "chiplog_cleaner_last_success_timestamp_seconds";
 /// A cluster with ZooKeeper has none; `node_metrics/consumer_lag` tests it.
 const OF_SHARE_GROUPS: &str = "chiplog_share_group_lag";
+/// A group that does not read has none; `node_metrics/consumer_lag` tests it.
+const OF_READING_GROUPS: &str = "chiplog_group_catch_up_seconds";
 /// Only a cluster with a demoted broker has these; `alerts` tests them.
 const OF_DEMOTION: &str = "chiplog_demoted_broker_";
 
@@ -49,7 +51,8 @@ fn pages_are_well_formed_and_have_all_documented_series() {
         let labels = [("group", HOSTILE_GROUP)];
         let page = MetricsPage::parse(text);
         let is_measured = !page.samples("chiplog_log_directory_free_bytes").is_empty();
-        is_measured && page.sum("chiplog_consumer_group_lag", &labels) > 0.0
+        let lags = ["chiplog_consumer_group_lag", "chiplog_group_lag_seconds"];
+        is_measured && lags.iter().all(|it| page.sum(it, &labels) > 0.0)
     };
     let pages = reach_in_steps(POLL, "lag and free space are known", SOON, || {
         Some(scrape_all("strimzi")).filter(|pages| pages.iter().any(has_lag))
@@ -67,7 +70,7 @@ fn pages_are_well_formed_and_have_all_documented_series() {
     });
     assert!(missing.len() > 100, "{missing:?}");
     missing.retain(|name| !all.contains(&format!("# TYPE {name} ")));
-    missing.retain(|name| name != OF_CLEANER && name != OF_SHARE_GROUPS);
+    missing.retain(|name| ![OF_CLEANER, OF_SHARE_GROUPS, OF_READING_GROUPS].contains(&&**name));
     missing.retain(|name| !name.starts_with(OF_DEMOTION));
     assert_eq!(missing, [""; 0]);
     for scheme in NAMING_SCHEMES {

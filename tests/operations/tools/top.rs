@@ -11,6 +11,7 @@ use chiplog_tests::cluster::{
 use chiplog_tests::command_line::chiplog_with_input;
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::paths::free_port;
+use chiplog_tests::raw::{batch, produce_to};
 use chiplog_tests::secured_node::login_module;
 use chiplog_tests::state::{SOON, reach_in_steps};
 use serde_json::{Value, json};
@@ -212,6 +213,46 @@ fn a_user_sees_only_what_it_may_describe() {
 }
 
 #[test]
+fn a_throttled_client_stays_listed_while_it_waits_and_errors_are_counted() {
+    let node = standalone(Setup::new());
+    node.create_topic("t", 1);
+    node.create_topic_with("small", 1, &[("max.message.bytes", "100")]);
+    let (server, large) = (node.bootstrap(), batch(&[&[0; 100_000]]));
+    let rejected = || {
+        assert_ne!(
+            produce_to(&mut node.connect(), "small", &large).unwrap().0,
+            0
+        )
+    };
+    top_when(&server, "", rejected, |it| {
+        let rows = [
+            row(it, "topics", "topic", "small"),
+            row(it, "clients", "clientId", "chiplog-tests"),
+        ];
+        rows.iter()
+            .all(|it| it.is_some_and(|it| number(it, "errors") > 0.0 && it["bytesIn"] == 0.0))
+    });
+    run(
+        &server,
+        "configs --alter --client chiplog-tests --add-config producer_byte_rate=100",
+        "",
+    );
+    let mut delayed = node.connect();
+    assert_eq!(produce_to(&mut delayed, "t", &large).unwrap().0, 0);
+    let top = top_when(
+        &server,
+        "--sort throttling",
+        || (),
+        |it| it["clients"][0]["requests"] == 0.0,
+    );
+    assert_eq!(top["clients"][0]["clientId"], "chiplog-tests");
+    assert!(
+        (900.0..1100.0).contains(&number(&top["clients"][0], "throttleMs")),
+        "{top}"
+    );
+}
+
+#[test]
 fn a_terminal_of_any_size_leads_from_a_topic_to_its_keys() {
     let node = standalone(Setup::new());
     node.create_topic("orders", 1);
@@ -291,6 +332,12 @@ mod long {
         let is_bench = |it: &Value| it["topics"][0]["topic"].to_string().contains("bench");
         let mut top = top_when(&server, "", || (), is_bench);
         let topic = top["topics"][0]["topic"].as_str().unwrap().to_owned();
+        let expected = [
+            ("recordsIn", RATE),
+            ("recordsOut", RATE),
+            ("bytesIn", RATE * 1024.0),
+            ("bytesOut", RATE * 1024.0),
+        ];
         for leader in [2, 3, 1, 2] {
             let replicas = [leader, leader % 3 + 1, (leader + 1) % 3 + 1];
             let (_file, plan) = file(&super::super::plan(&[(&topic, 0, &replicas)]));
@@ -304,6 +351,9 @@ mod long {
                 "leader-election --election-type preferred --all-topic-partitions",
                 "",
             );
+            cluster.wait_until_all_say("the leader has moved", |it| {
+                it.leader(&topic, 0) == Some(leader)
+            });
             top = top_when(&server, "", || (), |it| it["endMs"] != top["endMs"]);
             for table in [
                 "brokers",
@@ -314,11 +364,12 @@ mod long {
                 "users",
             ] {
                 let rows = top[table].as_array().unwrap().iter();
-                let sums = ["recordsIn", "recordsOut"]
-                    .map(|name| rows.clone().map(|it| number(it, name)).sum::<f64>());
-                println!("{table}: {sums:.0?} records/s");
+                let shares = expected.map(|(name, rate)| {
+                    rows.clone().map(|it| number(it, name)).sum::<f64>() / rate
+                });
+                println!("{table}: {shares:.3?} of the load");
                 assert!(
-                    sums.iter().all(|it| (it / RATE - 1.0).abs() < 0.05),
+                    shares.iter().all(|it| (it - 1.0).abs() < 0.05),
                     "{table}: {top}"
                 );
             }

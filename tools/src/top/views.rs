@@ -28,7 +28,7 @@ pub enum View {
     Groups,
 }
 
-/// The figure whose highest value comes first. Groups are always in the order of their lag in seconds.
+/// The figure whose highest value comes first. It does not apply to groups.
 #[derive(Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub enum Order {
     /// The bytes in and out.

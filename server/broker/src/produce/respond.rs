@@ -123,7 +123,7 @@ impl<'a> Response<'a> {
         };
         let Some((error, _)) = codes.iter().find(|(code, _)| !code.is_none()) else {
             request.quotas.exempt_time();
-            request.count_throttling(request.quotas.throttle_time());
+            request.metrics.on_throttled(request.quotas.throttle_time());
             let (pieces, metrics) = (Vec::new(), request.metrics.clone());
             return Ok(EncodedResponse { pieces, metrics });
         };

@@ -82,6 +82,7 @@ mod tests {
             group: "g".into(),
             topic: topic.into(),
             lag: 100,
+            lag_seconds: 60.0,
             write_rate: 10.0,
             read_rate,
             ..GroupProgress::default()

@@ -95,6 +95,15 @@ impl HandlerNotes {
         self.traffic.set(sum);
     }
 
+    /// A quota delays the client. The longest delay applies.
+    #[inline]
+    pub fn on_throttled(&self, delay: Duration) {
+        self.traffic.update(|it| Traffic {
+            throttle_ms: it.throttle_ms.max(delay.as_secs_f64() * 1000.0),
+            ..it
+        });
+    }
+
     /// All that was counted for the request's client.
     pub fn traffic(&self) -> Traffic {
         self.traffic.get()

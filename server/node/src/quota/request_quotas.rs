@@ -163,7 +163,7 @@ impl QuotasOfRequest {
                 .connection
                 .log_delay(&request.client, kind, delay, now);
         }
-        delay
+        delay.min(THROTTLE_TIME_MAX)
     }
 
     /// When a ShareFetch may acquire records again, if not now.

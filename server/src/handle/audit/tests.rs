@@ -69,6 +69,11 @@ const WITHOUT_RULE: &[(&[ApiKey], &str)] = &[
         ],
         "Nodes send them to controllers, and they need ClusterAction.",
     ),
+    (&[Metadata], "A topic that it creates gets a line."),
+    (
+        &[StreamsGroupTopologyDescriptionUpdate],
+        "It is always refused.",
+    ),
 ];
 
 #[test]
@@ -80,7 +85,12 @@ fn each_api_that_changes_something_has_an_audit_rule() {
         let is_listed = WITHOUT_RULE
             .iter()
             .any(|(keys, _)| keys.contains(&spec.key));
-        let only_reads = matches!(row.order, Reads | ReadsLogs);
+        // The order alone does not tell: Metadata is ordered like a read, and creates topics.
+        let is_named_as_read = ["Describe", "List", "Fetch"]
+            .iter()
+            .any(|it| spec.name.contains(it))
+            || matches!(spec.key, ApiVersions | OffsetForLeaderEpoch);
+        let only_reads = is_named_as_read && matches!(row.order, Reads | ReadsLogs);
         assert_eq!(
             [row.audit.is_some(), is_listed, only_reads]
                 .map(u8::from)

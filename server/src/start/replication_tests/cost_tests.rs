@@ -320,6 +320,20 @@ fn an_unchanged_partition_of_a_fetch_session_costs_no_allocation_and_no_task() {
 }
 
 #[test]
+fn counting_a_known_client_and_partition_costs_no_allocation() {
+    use node::traffic::{ClientCounters, count_partition};
+    let key =
+        node::TopicIdPartition::new(protocol::ids::Uuid::ZERO, protocol::ids::PartitionIndex(0));
+    let mut of_connection = None;
+    let mut count = || {
+        ClientCounters::of(&mut of_connection, "alice", "shop").on_request(Default::default());
+        count_partition(key, Default::default());
+    };
+    count();
+    assert_eq!(allocation_counter::measure(count).count_total, 0);
+}
+
+#[test]
 fn counting_for_the_audit_log_costs_no_allocation_and_no_task() {
     let costs_with = |file| {
         let settings = [

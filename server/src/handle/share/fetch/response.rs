@@ -65,7 +65,7 @@ impl<'a> Response<'a> {
                 audit::count_by_id(shard, request, topic, Direction::Read, bytes);
                 let delay =
                     (request.quotas).count_acquired(delivery.slice.len(), ring::timer::now());
-                request.count_throttling(delay);
+                request.metrics.on_throttled(delay);
                 let offsets = delivery.acquired.iter().map(|it| &it.offsets);
                 let acquired: i64 = offsets.map(|it| it.end - it.start).sum();
                 let bytes = delivery.slice.len() as usize;
