@@ -67,6 +67,8 @@ pub struct Log {
     pub(crate) has_lost_synced_journal: bool,
     /// It is shorter than it was, and has neither skipped those offsets nor left them to other replicas.
     pub(crate) lost_end: Option<crate::lost_end::LostEnd>,
+    /// See [`Log::former_end`].
+    pub(crate) former_end: Option<Offset>,
     pub(crate) write_rate: WriteRate,
     pub(crate) next_segment: Option<NextSegment>,
     pub(crate) flush: UnflushedLogFiles,

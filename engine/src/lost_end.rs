@@ -120,8 +120,15 @@ impl Log {
         self.lost_end.map(|it| it.reached)
     }
 
+    /// The offset at which the log is known to have ended, if it was opened shorter and left that loss to other replicas.
+    pub fn former_end(&self) -> Option<Offset> {
+        self.former_end
+    }
+
     /// For a log that was just opened, and gets what it has lost from other replicas.
     pub fn leave_loss_to_replicas(&mut self) -> Result<(), LogOpenError> {
+        let known = self.lost_end.filter(|it| it.extent == Extent::Known);
+        self.former_end = known.map(|it| it.reached);
         match self.lost_end.take() {
             Some(_) => atomic_file::remove(&self.directory.join(FILE))
                 .map_err(LogOpenError::at(&self.directory)),

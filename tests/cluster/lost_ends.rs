@@ -34,8 +34,6 @@ fn offsets_that_all_replicas_have_lost_are_skipped() {
     });
     cluster.create_topic_on("t", &[1, 2, 3], 1);
     write(&cluster[1], "t", 0..RECORDS);
-    // A replica skips up to its own high watermark, and a follower learns that with the next record.
-    write(&cluster[1], "t", RECORDS..RECORDS + 1);
     cluster.stop_all_by(Signal::TERM);
     for id in 1..=3 {
         let log = cluster.log(id, "t-0");
@@ -44,16 +42,14 @@ fn offsets_that_all_replicas_have_lost_are_skipped() {
             stored_batches(&log)[..id as usize].concat(),
         )
         .unwrap();
+        // A follower may stop before it learns that the last record is committed.
+        let checkpoint = log.with_file_name("replication-offset-checkpoint");
+        fs::write(checkpoint, format!("0\n1\nt 0 {}\n", RECORDS - 1)).unwrap();
     }
     cluster.start_all_again();
     let leader = &cluster[cluster.leader_in_sync("t")];
     let produced = produce_to(&mut leader.connect(), "t", &batch(&[b"new"]));
-    let (error, offset) = produced.unwrap();
-    assert_eq!(error, 0);
-    assert!(
-        [RECORDS, RECORDS + 1].contains(&(offset as usize)),
-        "{offset}"
-    );
+    assert_eq!(produced.unwrap(), (0, RECORDS as i64));
 }
 
 mod long {

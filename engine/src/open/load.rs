@@ -260,6 +260,7 @@ impl LogLoader {
             direct: Default::default(),
             has_lost_journal: false,
             has_lost_synced_journal: false,
+            former_end: None,
             lost_end,
             write_rate: Default::default(),
             next_segment: None,

@@ -42,15 +42,19 @@ pub fn is_due(log: &Log, restored_end: Offset) -> bool {
     log.log_end_offset() < restored_end && log.local_start_offset() == log.log_end_offset()
 }
 
-/// The offset up to which a log that is elected uncleanly had committed records at the node's start, if it ends before that.
-/// No replica will bring them back.
+/// The offset up to which a log that is elected uncleanly had records at the node's start, if it ends before that.
+/// No replica will bring them back. A follower's high watermark lacks the last writes, so its former end counts too.
 pub fn lost_end(node: &SharedNodeState, metadata: &PartitionImage, log: &Log) -> Option<Offset> {
     if metadata.recovery != LeaderRecoveryState::Recovering {
         return None;
     }
     // More offsets than one batch spans rather come from a damaged checkpoint.
     let is_lost = |it: &Offset| (1..=i64::from(i32::MAX)).contains(&(*it - log.log_end_offset()));
-    node.directories.initial_high_watermark(log).filter(is_lost)
+    let ends = [
+        node.directories.initial_high_watermark(log),
+        log.former_end(),
+    ];
+    ends.into_iter().flatten().filter(is_lost).max()
 }
 
 /// The state to take in place of `metadata`, if the node must not lead yet. `log` is `None` while it is being changed.
