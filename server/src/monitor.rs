@@ -42,7 +42,7 @@ use broker::shard::ShardId;
 use broker::shard::messaging::ShardMessage;
 use config::ServerConfig;
 use disk_space::DiskSpaceByLogDir;
-use leader_offsets::PeerBrokerHighWatermarkCache;
+use leader_offsets::LeaderOffsets;
 use node::SharedNodeState;
 use node::directories::LogDirectories;
 use node::directories::load_progress::LogLoadCounters;
@@ -68,7 +68,7 @@ pub struct NodeHealthAndMetricsSource {
     /// Of any node with the controller role.
     voter: OnceLock<Arc<KraftControllerStatus>>,
     disk_space: DiskSpaceByLogDir,
-    remote_offsets: PeerBrokerHighWatermarkCache,
+    remote_offsets: LeaderOffsets,
     /// In seconds since the epoch.
     http_certificate_expires_at_s: Mutex<Option<i64>>,
 }
@@ -107,7 +107,7 @@ impl NodeHealthAndMetricsSource {
             controller_directories: OnceLock::new(),
             voter: OnceLock::new(),
             disk_space: DiskSpaceByLogDir::default(),
-            remote_offsets: PeerBrokerHighWatermarkCache::default(),
+            remote_offsets: LeaderOffsets::default(),
             http_certificate_expires_at_s: Mutex::default(),
         })
     }

@@ -1,6 +1,6 @@
 //! Describes the changes of a request for `node::audit`, from its frame and that of its response.
 //!
-//! Handlers know nothing of this: a row of the table of APIs names a [`Rule`]. So the lines say what the client was told,
+//! Handlers know nothing of this: a row of the table of APIs names a [`Rule`]. So the lines say what was returned to the client,
 //! whether this node has decided, a controller of chiplog or one of Kafka.
 //!
 //! Invariant: a rule copies only the fields that it names, and never an error message, which may quote a secret.

@@ -16,7 +16,7 @@ use node::SharedNodeState;
 use protocol::ids::{Offset, PartitionIndex};
 
 use super::hosted_replicas::HostedReplicasForMetrics;
-use super::leader_offsets::PeerBrokerHighWatermarkCache;
+use super::leader_offsets::LeaderOffsets;
 
 /// In kafka_exporter's series, for a partition without a commit.
 const NO_COMMIT: i64 = -1;
@@ -41,7 +41,7 @@ impl<'a> ConsumedTopicHighWatermarks<'a> {
         image: &'a MetadataImage,
         groups: &[&GroupMemberCountAndOffsets],
         replicas: &HostedReplicasForMetrics<'_>,
-        remote: &PeerBrokerHighWatermarkCache,
+        remote: &LeaderOffsets,
     ) -> ConsumedTopicHighWatermarks<'a> {
         let mut topics: BTreeMap<&str, Option<&TopicImage>> = BTreeMap::new();
         for GroupTopicCommittedOffsets { topic, .. } in

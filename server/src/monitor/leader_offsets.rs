@@ -25,7 +25,7 @@ const OVERDUE_MAX: Duration = Duration::from_secs(60);
 
 /// The offsets of the leaders, shared by scrapes and the timer. Locks are only held to copy a pointer.
 #[derive(Default)]
-pub(super) struct PeerBrokerHighWatermarkCache(Mutex<Arc<PeerHighWatermarksByTopic>>);
+pub(super) struct LeaderOffsets(Mutex<Arc<PeerHighWatermarksByTopic>>);
 
 /// The topics that the last round has needed.
 #[derive(Default)]
@@ -57,7 +57,7 @@ struct PartitionHighWatermarkQuery {
     leader_epoch: LeaderEpoch,
 }
 
-impl PeerBrokerHighWatermarkCache {
+impl LeaderOffsets {
     /// Replaces the watched topics. Returns them, with the offsets that are known so far.
     pub fn watch<'a>(
         &self,
@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn an_offset_outlives_new_partitions_but_not_a_silent_leader() {
-        let (offsets, began) = (PeerBrokerHighWatermarkCache::default(), Instant::now());
+        let (offsets, began) = (LeaderOffsets::default(), Instant::now());
         let found = |partitions, now| {
             let watched = offsets.watch([topic(partitions)].iter(), now);
             [0, 1].map(|index| watched.offset(ID, PartitionIndex(index), now, INTERVAL))

@@ -27,7 +27,7 @@ use zk_mode::join_cluster::OwnZkSessionAndRegistration;
 use crate::coordination::ShardCoordinators;
 use crate::coordination::producer_ids::ProducerIdManager;
 use crate::handle::ServerHandlers;
-use crate::handle::audit::groups::CommittersWithoutMembership;
+use crate::handle::audit::groups::SimpleConsumers;
 use crate::log_dir_moves::LogDirMoves;
 use crate::maintenance::checkpoints::CheckpointWritersByLogDir;
 use crate::share::SharePartitions;
@@ -61,7 +61,7 @@ pub fn of_shard(
         .with(KraftRequestForwarder::default())
         .with(PendingAutoTopicCreations::default())
         .with(RemoteReads::default())
-        .with(CommittersWithoutMembership::default())
+        .with(SimpleConsumers::default())
         // On the metadata shard.
         .with(is_metadata_shard.then(|| AlterPartitionManager::new(notifier)))
         .with(is_metadata_shard.then(KraftProducerIdBlocks::default))

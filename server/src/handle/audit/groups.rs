@@ -27,17 +27,17 @@ const COMMITS_MAX: u32 = 10;
 const PAUSE: Duration = Duration::from_secs(600);
 const COMMITTERS_MAX: usize = 16 * 1024;
 
-/// The connections of a shard that commit offsets without being members.
+/// The connections of a shard that commit offsets without being members, which Kafka calls simple consumers.
 ///
 /// A tool that resets offsets sends the same request as a consumer that assigns its partitions itself. Only the consumer
 /// repeats it every few seconds.
 #[derive(Default)]
-pub struct CommittersWithoutMembership {
+pub struct SimpleConsumers {
     /// By the hash of the address and the group: the number of commits, and the time of the last.
     commits: RefCell<HashMap<u64, (u32, Instant)>>,
 }
 
-impl PerShardService for CommittersWithoutMembership {}
+impl PerShardService for SimpleConsumers {}
 
 pub static DELETE: Rule = Rule::new(Delete, "delete a group", |exchange, changes| {
     let (_, response) =
@@ -160,12 +160,12 @@ fn may_be_reset(shard: &Shard, request: &ApiRequest) -> bool {
     if client_id == status::CONSOLE_CLIENT_ID || client_id.starts_with("adminclient-") {
         return true;
     }
-    let committers = shard.service::<CommittersWithoutMembership>();
+    let committers = shard.service::<SimpleConsumers>();
     let key = (committers.commits.borrow().hasher()).hash_one((request.peer, group));
     committers.add(key, ring::timer::now()) <= COMMITS_MAX
 }
 
-impl CommittersWithoutMembership {
+impl SimpleConsumers {
     /// Returns the number of commits since the last pause.
     fn add(&self, key: u64, now: Instant) -> u32 {
         let mut all = self.commits.borrow_mut();
@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn commits_are_counted_again_after_a_pause() {
-        let (committers, start) = (CommittersWithoutMembership::default(), Instant::now());
+        let (committers, start) = (SimpleConsumers::default(), Instant::now());
         let times = [0, 1, 2, 4].map(|halves| start + PAUSE / 2 * halves);
         assert_eq!(times.map(|now| committers.add(7, now)), [1, 2, 3, 1]);
     }
