@@ -175,7 +175,7 @@ impl PooledBuffer {
         if self.is_empty() {
             Bytes::new()
         } else {
-            Bytes::from_owner(PooledBufferBytesOwner(self))
+            Bytes::from_owner(self)
         }
     }
 
@@ -194,16 +194,6 @@ impl PooledBuffer {
         let mut front = std::mem::replace(self, next);
         front.truncate(bytes);
         front.freeze()
-    }
-
-    /// Pointer and length of the spare capacity, for the kernel.
-    #[inline]
-    pub(crate) fn spare_pointer(&mut self) -> (*mut u8, u32) {
-        let spare = self.spare_mut();
-        (
-            spare.as_mut_ptr(),
-            u32::try_from(spare.len()).unwrap_or(u32::MAX),
-        )
     }
 }
 
@@ -243,11 +233,9 @@ impl Drop for PooledBuffer {
     }
 }
 
-struct PooledBufferBytesOwner(PooledBuffer);
-
-impl AsRef<[u8]> for PooledBufferBytesOwner {
+impl AsRef<[u8]> for PooledBuffer {
     fn as_ref(&self) -> &[u8] {
-        &self.0
+        self
     }
 }
 

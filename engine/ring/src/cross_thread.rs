@@ -11,10 +11,10 @@
 //! eventfd. The eventfd's count remains until the ring has read it; with epoll, its edge remains
 //! until it is reported.
 
-use crate::descriptor::owned_or_errno;
 use crate::task::{AsyncTaskId, RUNTIMES_MAX};
 use crate::uring_setup::UringSetupError;
-use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use rustix::event::{EventfdFlags, eventfd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
@@ -58,9 +58,8 @@ impl RuntimeNotifier {
             notifier.woken().clear();
             return Ok(notifier);
         }
-        // SAFETY: eventfd takes no pointers.
-        let fd = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC) };
-        let eventfd = owned_or_errno(fd).map_err(|error| UringSetupError::Limit { error })?;
+        let eventfd = eventfd(0, EventfdFlags::CLOEXEC)
+            .map_err(|it| UringSetupError::Limit { error: it.into() })?;
         let number = CREATED.fetch_add(1, Ordering::Relaxed);
         assert!(
             number < RUNTIMES_MAX,
@@ -83,8 +82,8 @@ impl RuntimeNotifier {
         UNUSED.lock().expect("lock poisoned").push(self);
     }
 
-    pub(crate) fn eventfd(&self) -> RawFd {
-        self.eventfd.as_raw_fd()
+    pub(crate) fn eventfd(&self) -> BorrowedFd<'_> {
+        self.eventfd.as_fd()
     }
 
     fn add(&self, id: AsyncTaskId) {
@@ -95,10 +94,9 @@ impl RuntimeNotifier {
     fn notify(&self, id: AsyncTaskId) {
         self.add(id);
         if self.sleeping.load(Ordering::SeqCst) && self.sleeping.swap(false, Ordering::SeqCst) {
-            let one = 1u64.to_ne_bytes();
-            // SAFETY: `one` is valid for its length. The write cannot block: the counter is far
-            // from its maximum, as only the wake that ends a sleep adds one.
-            unsafe { libc::write(self.eventfd(), one.as_ptr().cast(), one.len()) };
+            // The write cannot block: the counter is far from its maximum, as only the wake that
+            // ends a sleep adds one.
+            let _ = rustix::io::write(&self.eventfd, &1u64.to_ne_bytes());
         }
     }
 

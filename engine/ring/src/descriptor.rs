@@ -6,8 +6,7 @@
 
 use crate::disk::MountedFileSystem;
 use crate::file::CacheState;
-use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -52,7 +51,7 @@ impl SharedFd {
 
     #[inline]
     pub(crate) fn raw(&self) -> RawFd {
-        self.owned().as_raw_fd()
+        self.as_fd().as_raw_fd()
     }
 
     #[inline]
@@ -80,10 +79,13 @@ impl SharedFd {
     pub(crate) fn is(&self, name: &Weak<CloseOnDropFd>) -> bool {
         std::ptr::eq(Arc::as_ptr(&self.0), name.as_ptr())
     }
+}
 
+impl AsFd for SharedFd {
     #[inline]
-    pub(crate) fn owned(&self) -> &OwnedFd {
-        self.0.fd.as_ref().expect("open until it is dropped")
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        let fd = self.0.fd.as_ref().expect("open until it is dropped");
+        fd.as_fd()
     }
 }
 
@@ -93,13 +95,4 @@ impl Drop for CloseOnDropFd {
             disk.release(self.fd.take());
         }
     }
-}
-
-/// Converts the return value of a system call: a new descriptor, or -1 and errno.
-pub(crate) fn owned_or_errno(returned: libc::c_int) -> io::Result<OwnedFd> {
-    if returned < 0 {
-        return Err(io::Error::last_os_error());
-    }
-    // SAFETY: the kernel just returned this descriptor, so it is open and has no other owner.
-    Ok(unsafe { OwnedFd::from_raw_fd(returned) })
 }

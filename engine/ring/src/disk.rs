@@ -7,6 +7,7 @@ use crate::executor::with_core_if_any;
 use crate::file_system::overlay_id;
 use crate::offload::{self, BlockingCallThreadPool};
 use crate::pending_writes::{FileSystemPendingWrites, ThreadPendingWriteCounters};
+use crate::timer;
 use std::cell::Cell;
 use std::fmt;
 use std::fs::File;
@@ -202,8 +203,7 @@ impl MountedFileSystem {
 
 impl Drop for PendingWrite {
     fn drop(&mut self) {
-        let now = with_core_if_any(|core| core.now.get()).unwrap_or_else(Instant::now);
-        self.counters.end(self.disk.milliseconds(now));
+        self.counters.end(self.disk.milliseconds(timer::now()));
     }
 }
 

@@ -18,7 +18,7 @@ use epoll::EpollDriver;
 use std::cell::RefCell;
 use std::future::Future;
 use std::marker::PhantomData;
-use std::os::fd::RawFd;
+use std::os::fd::{AsRawFd, BorrowedFd};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
@@ -54,17 +54,16 @@ impl IoDriver {
     pub(crate) fn uring(
         entries: u32,
         best: UringTaskWorkMode,
-        notifier: RawFd,
+        notifier: BorrowedFd<'static>,
     ) -> Result<Self, UringSetupError> {
-        let uring = UringDriver::new(entries, best, notifier)?;
+        let uring = UringDriver::new(entries, best, notifier.as_raw_fd())?;
         Ok(Self::on(IoDriverBackend::Uring(uring)))
     }
 
     /// A driver that uses epoll and helper threads.
-    pub(crate) fn epoll(notifier: RawFd) -> Result<Self, UringSetupError> {
-        Ok(Self::on(IoDriverBackend::Epoll(EpollDriver::new(
-            notifier,
-        )?)))
+    pub(crate) fn epoll(notifier: BorrowedFd<'static>) -> Result<Self, UringSetupError> {
+        let epoll = EpollDriver::new(notifier).map_err(|error| UringSetupError::Limit { error })?;
+        Ok(Self::on(IoDriverBackend::Epoll(epoll)))
     }
 
     /// Keeps the kernel's workers on the cores of threads that are not pinned.
@@ -169,7 +168,7 @@ pub(crate) fn drain(driver: &RefCell<IoDriver>) {
                 IoDriverBackend::Uring(uring) => uring.has_notifier(),
                 IoDriverBackend::Epoll(_) => false,
             };
-            if driver.in_flight.at_kernel() == 0 && !is_rung {
+            if driver.in_flight.keys_at_kernel().is_empty() && !is_rung {
                 return;
             }
             if Instant::now() >= deadline {

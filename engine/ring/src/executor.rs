@@ -224,42 +224,30 @@ fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()>>>) {
 
 /// Lets the other ready tasks run, then continues, in this turn if its time limit allows.
 pub async fn yield_now() {
-    let mut yielded = false;
-    poll_fn(|cx| {
-        if std::mem::replace(&mut yielded, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await
+    suspend_once(Waker::wake_by_ref).await
 }
 
 /// Continues when all tasks that are ready in this turn have run, before the kernel is entered.
 /// Used to collect what many tasks have queued and write it at once.
 pub async fn yield_to_end_of_turn() {
-    let mut yielded = false;
-    poll_fn(|cx| {
-        if std::mem::replace(&mut yielded, true) {
-            return Poll::Ready(());
-        }
-        with_core(|core| core.end_of_turn.borrow_mut().push(cx.waker().clone()));
-        Poll::Pending
-    })
-    .await
+    suspend_once(|waker| with_core(|core| core.end_of_turn.borrow_mut().push(waker.clone()))).await
 }
 
 /// Continues in the next turn, and does not cause one: the thread sleeps until something else has work for it.
 pub async fn until_next_turn() {
-    let mut waited = false;
-    poll_fn(|cx| {
-        if std::mem::replace(&mut waited, true) {
-            return Poll::Ready(());
+    suspend_once(|waker| with_core(|core| core.next_turn.borrow_mut().push(waker.clone()))).await
+}
+
+/// Passes the task's waker to `schedule` in the first poll, and is ready in the second.
+fn suspend_once(schedule: impl FnOnce(&Waker)) -> impl Future<Output = ()> {
+    let mut schedule = Some(schedule);
+    poll_fn(move |cx| match schedule.take() {
+        Some(schedule) => {
+            schedule(cx.waker());
+            Poll::Pending
         }
-        with_core(|core| core.next_turn.borrow_mut().push(cx.waker().clone()));
-        Poll::Pending
+        None => Poll::Ready(()),
     })
-    .await
 }
 
 impl RuntimeState {

@@ -8,12 +8,14 @@
 use crate::buffer::PooledBuffer;
 use crate::descriptor::SharedFd;
 use crate::disk::{DiskCallKind, MountedFileSystem};
-use crate::file_system;
+use crate::file_system::{self, FileSystemIoStrategy};
 use crate::page_cache;
 use crate::read_ahead::{READ_BYTES_MIN, Readers};
+use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl, fdatasync, fstat, ftruncate};
+use rustix::io::{Errno, pread};
 use std::io;
 use std::ops::Range;
-use std::os::fd::{AsFd, BorrowedFd, RawFd};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -30,10 +32,7 @@ const LOAD_BYTES: u64 = 256 << 10;
 #[derive(Clone, Debug)]
 pub struct File {
     pub(crate) descriptor: SharedFd,
-    pub(crate) write_path: RingOrInlineWriteMode,
-    reads_lock: bool,
-    gains_by_reserving: bool,
-    gains_by_direct_writes: bool,
+    pub(crate) access: FileSystemIoStrategy,
 }
 
 #[derive(Debug, Default)]
@@ -52,13 +51,7 @@ impl File {
         let descriptor = SharedFd::on_disk(file.into(), disk);
         keep_access_time(&descriptor);
         let access = file_system::of(&descriptor);
-        Self {
-            descriptor,
-            write_path: access.write_path,
-            reads_lock: access.reads_lock,
-            gains_by_reserving: access.gains_by_reserving,
-            gains_by_direct_writes: access.gains_by_direct_writes,
-        }
+        Self { descriptor, access }
     }
 
     /// The file system that contains the file.
@@ -70,17 +63,17 @@ impl File {
     /// Whether its file system is known to suit blocks that are reserved beyond its end, and to free the unused ones
     /// when the file is truncated.
     pub fn gains_by_reserving(&self) -> bool {
-        self.gains_by_reserving
+        self.access.gains_by_reserving
     }
 
     /// Whether its file system is known to take large appends with `O_DIRECT` beside those through the page cache.
     pub fn gains_by_direct_writes(&self) -> bool {
-        self.gains_by_direct_writes
+        self.access.gains_by_direct_writes
     }
 
     /// Overrides the write path chosen for the file system.
     pub fn with_write_path(mut self, write_path: RingOrInlineWriteMode) -> Self {
-        self.write_path = write_path;
+        self.access.write_path = write_path;
         self
     }
 
@@ -104,14 +97,14 @@ impl File {
         let read_rest = move || {
             while done < len {
                 let into = &mut buffer.spare_mut()[..len - done];
-                match page_cache::read(&descriptor, into, position + done as u64, 0) {
+                match pread(&descriptor, into, position + done as u64) {
                     Ok(0) => return (Err(io::ErrorKind::UnexpectedEof.into()), buffer),
                     Ok(bytes) => {
                         buffer.advance(bytes);
                         done += bytes;
                     }
-                    Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                    Err(error) => return (Err(error), buffer),
+                    Err(Errno::INTR) => {}
+                    Err(errno) => return (Err(errno.into()), buffer),
                 }
             }
             (Ok(()), buffer)
@@ -201,7 +194,7 @@ impl File {
     /// Waits until no write holds the lock that reads need on XFS. A write keeps it while it waits for
     /// the disk, and `sendfile` would block the thread as long.
     pub(crate) async fn wait_for_read_lock(&self, position: u64) -> io::Result<()> {
-        while self.reads_lock && page_cache::would_wait(&self.descriptor, position) {
+        while self.access.reads_lock && page_cache::would_wait(&self.descriptor, position) {
             self.load_into_cache(position, 1).await?;
         }
         Ok(())
@@ -214,7 +207,7 @@ impl File {
             let mut unused = vec![0; LOAD_BYTES.min(len) as usize];
             for at in (position..position + len).step_by(LOAD_BYTES as usize) {
                 let bytes = LOAD_BYTES.min(position + len - at) as usize;
-                page_cache::read(&descriptor, &mut unused[..bytes], at, 0)?;
+                pread(&descriptor, &mut unused[..bytes], at)?;
             }
             Ok(())
         };
@@ -223,8 +216,7 @@ impl File {
 
     /// Makes the contents durable, and the metadata needed to read them.
     pub async fn fdatasync(&self) -> io::Result<()> {
-        // SAFETY: the call takes no pointers.
-        let sync = |file| unsafe { libc::fdatasync(file) };
+        let sync = |file: &SharedFd| Ok(fdatasync(file)?);
         self.call(DiskCallKind::Sync, sync).await
     }
 
@@ -232,30 +224,19 @@ impl File {
     /// durable.
     pub async fn sync_range(&self, offset: u64, len: u32) -> io::Result<()> {
         let (offset, flags) = (position_for_call(offset)?, libc::SYNC_FILE_RANGE_WRITE);
-        // SAFETY: the call takes no pointers.
-        let start = move |file| unsafe { libc::sync_file_range(file, offset, len.into(), flags) };
+        let start = move |file: &SharedFd| page_cache::write_back(file, offset, len.into(), flags);
         self.call(DiskCallKind::Sync, start).await
     }
 
     /// Sets the length.
     pub async fn truncate(&self, len: u64) -> io::Result<()> {
-        let len = position_for_call(len)?;
-        // SAFETY: the call takes no pointers.
-        let truncate = move |file| unsafe { libc::ftruncate(file, len) };
+        let truncate = move |file: &SharedFd| Ok(ftruncate(file, len)?);
         self.call(DiskCallKind::Write, truncate).await
     }
 
     /// The file's length. Does not block, since the inode is in memory.
     pub fn len(&self) -> io::Result<u64> {
-        // SAFETY: stat is plain data for which zeroes are valid.
-        let mut stat: libc::stat = unsafe { std::mem::zeroed() };
-        // SAFETY: `stat` is valid for writes of its size, and the descriptor is open.
-        let rc = unsafe { libc::fstat(self.descriptor.raw(), &mut stat) };
-        if rc == 0 {
-            Ok(stat.st_size as u64)
-        } else {
-            Err(io::Error::last_os_error())
-        }
+        Ok(fstat(self)?.st_size as u64)
     }
 
     /// Whether the file is empty.
@@ -265,39 +246,31 @@ impl File {
 
     /// Another descriptor of the same open file, for code outside the runtime.
     pub fn try_clone_std(&self) -> io::Result<std::fs::File> {
-        Ok(self.descriptor.owned().try_clone()?.into())
+        Ok(self.as_fd().try_clone_to_owned()?.into())
     }
 
-    /// Makes a system call that returns 0 or -1 on a helper thread, which holds the descriptor meanwhile.
+    /// Makes a system call on a helper thread, which holds the descriptor meanwhile.
     async fn call(
         &self,
         kind: DiskCallKind,
-        call: impl FnOnce(RawFd) -> libc::c_int + Send + 'static,
+        call: impl FnOnce(&SharedFd) -> io::Result<()> + Send + 'static,
     ) -> io::Result<()> {
         let descriptor = self.descriptor.clone();
-        let call = move || match call(descriptor.raw()) {
-            0 => Ok(()),
-            _ => Err(io::Error::last_os_error()),
-        };
-        self.disk().offload(kind, call).await
+        self.disk().offload(kind, move || call(&descriptor)).await
     }
 }
 
 impl AsFd for File {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.descriptor.owned().as_fd()
+        self.descriptor.as_fd()
     }
 }
 
 /// Otherwise the first `sendfile` after each write changes the inode, and may wait for the journal.
 /// Only the file's owner may set this.
 fn keep_access_time(descriptor: &SharedFd) {
-    // SAFETY: these commands take no pointers, and the descriptor is open.
-    unsafe {
-        let flags = libc::fcntl(descriptor.raw(), libc::F_GETFL);
-        if flags >= 0 {
-            libc::fcntl(descriptor.raw(), libc::F_SETFL, flags | libc::O_NOATIME);
-        }
+    if let Ok(flags) = fcntl_getfl(descriptor) {
+        let _ = fcntl_setfl(descriptor, flags | OFlags::NOATIME);
     }
 }
 

@@ -1,39 +1,22 @@
 //! The limit on open files of the process, and the size of its table of descriptors.
 
+use rustix::process::{Resource, getrlimit, setrlimit};
 use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
-
-use crate::descriptor::owned_or_errno;
 
 /// The present soft limit.
 pub fn current() -> u64 {
-    limits().map_or(u64::MAX, |it| it.rlim_cur)
-}
-
-fn limits() -> io::Result<libc::rlimit> {
-    let mut limit = libc::rlimit {
-        rlim_cur: 0,
-        rlim_max: 0,
-    };
-    // SAFETY: the kernel writes one rlimit to where the pointer says.
-    if unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) } != 0 {
-        return Err(io::Error::last_os_error());
-    }
-    Ok(limit)
+    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
 /// Raises the soft limit to the hard one, which needs no privilege, and returns it.
 pub fn raise() -> io::Result<u64> {
-    let mut limit = limits()?;
-    if limit.rlim_cur < limit.rlim_max {
-        limit.rlim_cur = limit.rlim_max;
-        // SAFETY: the kernel reads one rlimit.
-        if unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &raw const limit) } != 0 {
-            return Err(io::Error::last_os_error());
-        }
+    let mut limit = getrlimit(Resource::Nofile);
+    if limit.current != limit.maximum {
+        limit.current = limit.maximum;
+        setrlimit(Resource::Nofile, limit)?;
     }
-    Ok(limit.rlim_cur)
+    Ok(current())
 }
 
 /// Whether at least `wanted` more descriptors can be opened. The kernel gives out the lowest free number, so the search
@@ -67,10 +50,8 @@ pub fn has_free(wanted: u64) -> bool {
 /// are threads: afterwards the call that needs a larger table blocks for about 10 ms, each time it doubles.
 pub fn reserve_descriptors(files: u64) -> io::Result<()> {
     let highest = libc::c_int::try_from(files.saturating_sub(1)).map_err(io::Error::other)?;
-    let any = File::open("/dev/null")?;
-    // SAFETY: no pointers; the duplicate gets an owner at once.
-    owned_or_errno(unsafe { libc::fcntl(any.as_raw_fd(), libc::F_DUPFD_CLOEXEC, highest) })
-        .map(drop)
+    rustix::io::fcntl_dupfd_cloexec(File::open("/dev/null")?, highest)?;
+    Ok(())
 }
 
 #[cfg(test)]

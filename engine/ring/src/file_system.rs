@@ -3,7 +3,9 @@
 //! docs/log_directories.md has the command that compares the two paths in a node.
 
 use crate::descriptor::SharedFd;
-use std::os::fd::{AsRawFd, RawFd};
+use crate::page_cache::page_bytes;
+use rustix::fs::{FsWord, fstatfs, fstatvfs};
+use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// How a buffered write is issued.
@@ -17,7 +19,7 @@ pub enum RingOrInlineWriteMode {
 }
 
 struct FileSystemProfile {
-    magic: i64,
+    magic: FsWord,
     inline: InlineFileWritePolicy,
     /// Whether reads of cached pages wait for the lock that a write holds.
     reads_lock: bool,
@@ -37,17 +39,10 @@ enum InlineFileWritePolicy {
     Never,
 }
 
-/// What the kernel reports about a file system.
-#[derive(Clone, Copy)]
-struct Found {
-    magic: i64,
-    block_bytes: i64,
-}
-
 /// The position, the length and the memory of a direct write are multiples of this.
 pub const DIRECT_BLOCK_BYTES: usize = 4096;
 
-const OVERLAY_MAGIC: i64 = 0x794c_7630;
+const OVERLAY_MAGIC: FsWord = 0x794c_7630;
 
 static PREFERS_INLINE: AtomicBool = AtomicBool::new(false);
 
@@ -91,7 +86,7 @@ const UNKNOWN: FileSystemProfile = FileSystemProfile {
     gains_by_reserving: false,
 };
 
-fn row(magic: i64) -> &'static FileSystemProfile {
+fn row(magic: FsWord) -> &'static FileSystemProfile {
     TABLE
         .iter()
         .find(|row| row.magic == magic)
@@ -109,13 +104,11 @@ pub(crate) struct FileSystemIoStrategy {
 
 /// The access to the file system that contains `descriptor`.
 pub(crate) fn of(descriptor: &SharedFd) -> FileSystemIoStrategy {
-    let found = inspect(descriptor.raw());
-    let row = found.map_or(&UNKNOWN, |it| row(it.magic));
-    // SAFETY: the call takes no pointers.
-    let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
+    let found = fstatfs(descriptor);
+    let row = found.map_or(&UNKNOWN, |it| row(it.f_type));
     // Otherwise a direct write would share a page or a block with a cached one.
-    let are_pages_blocks = page_bytes as usize == DIRECT_BLOCK_BYTES
-        && found.is_some_and(|it| it.block_bytes == DIRECT_BLOCK_BYTES as i64);
+    let are_pages_blocks = page_bytes() as usize == DIRECT_BLOCK_BYTES
+        && found.is_ok_and(|it| it.f_bsize as usize == DIRECT_BLOCK_BYTES);
     let write_path = match row.inline {
         InlineFileWritePolicy::Always => RingOrInlineWriteMode::Inline,
         InlineFileWritePolicy::OnRequest if PREFERS_INLINE.load(Ordering::Relaxed) => {
@@ -134,26 +127,9 @@ pub(crate) fn of(descriptor: &SharedFd) -> FileSystemIoStrategy {
 }
 
 /// The id of the overlay that contains the file, which differs from all numbers of devices.
-pub(crate) fn overlay_id(file: &impl AsRawFd) -> Option<u64> {
-    inspect(file.as_raw_fd()).filter(|it| it.magic == OVERLAY_MAGIC)?;
-    // SAFETY: statvfs is plain data for which zeroes are valid.
-    let mut stat: libc::statvfs = unsafe { std::mem::zeroed() };
-    // SAFETY: `stat` is valid for writes of its size, and the descriptor is open.
-    (unsafe { libc::fstatvfs(file.as_raw_fd(), &mut stat) } == 0).then_some(stat.f_fsid | 1 << 63)
-}
-
-#[allow(
-    clippy::unnecessary_cast,
-    reason = "the field's type differs between architectures"
-)]
-fn inspect(descriptor: RawFd) -> Option<Found> {
-    // SAFETY: statfs is plain data for which zeroes are valid.
-    let mut stat: libc::statfs = unsafe { std::mem::zeroed() };
-    // SAFETY: `stat` is valid for writes of its size, and the descriptor is open.
-    (unsafe { libc::fstatfs(descriptor, &mut stat) } == 0).then_some(Found {
-        magic: stat.f_type as i64,
-        block_bytes: stat.f_bsize as i64,
-    })
+pub(crate) fn overlay_id(file: &impl AsFd) -> Option<u64> {
+    fstatfs(file).ok().filter(|it| it.f_type == OVERLAY_MAGIC)?;
+    Some(fstatvfs(file).ok()?.f_fsid | 1 << 63)
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 use crate::buffer::PooledBuffer;
 use crate::descriptor::SharedFd;
 use bytes::{Buf, Bytes};
+use rustix::net::SocketAddrAny;
 use smallvec::SmallVec;
 use std::cell::RefCell;
 use std::os::fd::FromRawFd;
@@ -24,7 +25,7 @@ pub(crate) enum IoOperationResources {
     /// The peer's address, for a connect.
     Address(
         SharedFd,
-        #[allow(dead_code, reason = "held, not read")] Box<RawSocketAddress>,
+        #[allow(dead_code, reason = "held, not read")] Box<SocketAddrAny>,
     ),
     /// Accept, which returns a new descriptor.
     Accept(SharedFd, Box<RawSocketAddress>),
@@ -42,7 +43,7 @@ impl IoOperationResources {
     }
 }
 
-/// A socket address in the kernel's format.
+/// Room for the peer's address, which an accept writes in the kernel's format.
 pub(crate) struct RawSocketAddress {
     pub(crate) storage: libc::sockaddr_storage,
     pub(crate) len: libc::socklen_t,
@@ -176,8 +177,9 @@ impl IoCompletion {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum IoOperationPhase {
+    #[default]
     Free,
     /// In flight, with a waiting future.
     Waiting,
@@ -187,6 +189,7 @@ enum IoOperationPhase {
     Abandoned,
 }
 
+#[derive(Default)]
 struct IoOperationSlot {
     generation: u32,
     phase: IoOperationPhase,
@@ -203,7 +206,6 @@ struct IoOperationSlot {
 pub(crate) struct InFlightIoOperations {
     slots: Vec<IoOperationSlot>,
     free: Vec<u32>,
-    at_kernel: usize,
 }
 
 /// What to do after a completion, once the slab is no longer borrowed.
@@ -215,33 +217,17 @@ pub(crate) enum IoCompletionAction {
 }
 
 impl InFlightIoOperations {
-    /// Operations in flight.
-    pub(crate) fn at_kernel(&self) -> usize {
-        self.at_kernel
-    }
-
     pub(crate) fn insert(&mut self, held: IoOperationResources) -> IoOperationKey {
-        self.at_kernel += 1;
-        if let Some(slot) = self.free.pop() {
-            let place = &mut self.slots[slot as usize];
-            place.phase = IoOperationPhase::Waiting;
-            place.held = Some(held);
-            return IoOperationKey {
-                slot,
-                generation: place.generation,
-            };
-        }
-        let (phase, held) = (IoOperationPhase::Waiting, Some(held));
-        self.slots.push(IoOperationSlot {
-            generation: 0,
-            phase,
-            result: 0,
-            waker: None,
-            held,
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(IoOperationSlot::default());
+            (self.slots.len() - 1) as u32
         });
+        let place = &mut self.slots[slot as usize];
+        place.phase = IoOperationPhase::Waiting;
+        place.held = Some(held);
         IoOperationKey {
-            slot: (self.slots.len() - 1) as u32,
-            generation: 0,
+            slot,
+            generation: place.generation,
         }
     }
 
@@ -253,12 +239,10 @@ impl InFlightIoOperations {
                 place.phase = IoOperationPhase::Done;
                 place.result = result;
                 let waker = place.waker.take();
-                self.at_kernel -= 1;
                 waker.map_or(IoCompletionAction::Nothing, IoCompletionAction::Wake)
             }
             IoOperationPhase::Abandoned => {
                 place.result = result;
-                self.at_kernel -= 1;
                 IoCompletionAction::Release(self.release(key))
             }
             phase @ (IoOperationPhase::Free | IoOperationPhase::Done) => {

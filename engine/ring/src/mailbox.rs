@@ -6,6 +6,7 @@
 //! The queue is a ring of cells, each with a sequence number (D. Vyukov's bounded queue, with one
 //! consumer). For the cell at place `p`: sequence `p` means free for the sender who claims `p`;
 //! `p + 1` means filled, for the receiver; `p + capacity` is free for the next round.
+//! crossbeam's `ArrayQueue` is the same ring, but its receiver spins while a sender that has claimed a cell is preempted.
 //!
 //! Memory ordering:
 //! - A sender claims `p` by compare-and-swap of `tail` (Relaxed: it orders nothing but itself), then

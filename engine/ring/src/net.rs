@@ -5,18 +5,24 @@
 //! has no operation in flight.
 
 use crate::buffer::PooledBuffer;
-use crate::descriptor::{SharedFd, owned_or_errno};
+use crate::descriptor::SharedFd;
 use crate::driver::{IoOperationFuture, Syscall};
 use crate::executor::with_core;
 use crate::in_flight::{IoOperationResources, RawSocketAddress};
-use crate::send_chunks::bytes_or_errno;
+use rustix::io::ioctl_fionbio;
+use rustix::net::{
+    self, AddressFamily, RecvFlags, Shutdown, SocketAddrAny, SocketFlags, SocketType, sockopt,
+};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::time::Duration;
 
 pub use crate::host_names::{has_moved, prefetch, resolve};
 pub use crate::send_chunks::Piece;
+
+/// The kernel takes the value of a socket option as an int.
+const OPTION_VALUE_MAX: u32 = i32::MAX as u32;
 
 /// A listening TCP socket.
 #[derive(Clone, Debug)]
@@ -29,16 +35,12 @@ impl TcpListener {
     /// wildcard address (`::`) includes IPv4.
     pub fn bind(address: SocketAddr, backlog: u32) -> io::Result<Self> {
         let descriptor = new_socket(address)?;
-        set_option(&descriptor, libc::SOL_SOCKET, libc::SO_REUSEADDR, 1)?;
+        sockopt::set_socket_reuseaddr(&descriptor, true)?;
         if address.is_ipv6() {
-            set_option(&descriptor, libc::IPPROTO_IPV6, libc::IPV6_V6ONLY, 0)?;
+            sockopt::set_ipv6_v6only(&descriptor, false)?;
         }
-        let name = RawSocketAddress::from(address);
-        // SAFETY: the name is valid for its length and only read during the call.
-        check(unsafe { libc::bind(descriptor.raw(), name.pointer(), name.len) })?;
-        let backlog = i32::try_from(backlog).unwrap_or(i32::MAX);
-        // SAFETY: listen takes no pointers.
-        check(unsafe { libc::listen(descriptor.raw(), backlog) })?;
+        net::bind(&descriptor, &address)?;
+        net::listen(&descriptor, i32::try_from(backlog).unwrap_or(i32::MAX))?;
         Ok(Self { descriptor })
     }
 
@@ -51,7 +53,7 @@ impl TcpListener {
 
     /// The same socket with another descriptor, for a thread that has no [`crate::Runtime`].
     pub fn try_clone_to_std(&self) -> io::Result<std::net::TcpListener> {
-        Ok(self.descriptor.owned().try_clone()?.into())
+        Ok(self.descriptor.as_fd().try_clone_to_owned()?.into())
     }
 
     /// The listening address.
@@ -61,8 +63,8 @@ impl TcpListener {
 
     /// Stops listening: accepts in flight fail, and the address becomes free.
     pub fn shutdown(&self) {
-        // SAFETY: shutdown takes no pointers. Its only failure is a socket that is closed already.
-        unsafe { libc::shutdown(self.descriptor.raw(), libc::SHUT_RDWR) };
+        // Its only failure is a socket that is closed already.
+        let _ = net::shutdown(&self.descriptor, Shutdown::Both);
     }
 
     /// Returns the next connection and its peer's address. IPv4 peers have an IPv4 address even if
@@ -121,10 +123,10 @@ pub fn resolve_without_nss_modules() {
 /// Connects to `address`.
 pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     let descriptor = new_socket(address)?;
-    let name = Box::new(RawSocketAddress::from(address));
+    let name = Box::new(SocketAddrAny::from(address));
     let connect = Syscall::Connect {
-        name: name.pointer(),
-        len: name.len,
+        name: name.as_ptr().cast(),
+        len: name.addr_len(),
     };
     let held = IoOperationResources::Address(descriptor.clone(), name);
     // SAFETY: the name is on the heap behind the address that is held.
@@ -143,9 +145,7 @@ impl TcpStream {
     /// Sets non-blocking mode, so that `sendfile` does not block. Operations of the ring still
     /// wait.
     fn from_descriptor(descriptor: SharedFd) -> io::Result<Self> {
-        let mut on: libc::c_int = 1;
-        // SAFETY: FIONBIO reads an int through the pointer during the call.
-        check(unsafe { libc::ioctl(descriptor.raw(), libc::FIONBIO, &mut on) })?;
+        ioctl_fionbio(&descriptor, true)?;
         Ok(Self { descriptor })
     }
 
@@ -173,11 +173,10 @@ impl TcpStream {
     ) -> (io::Result<usize>, PooledBuffer) {
         loop {
             buffer.make_room();
-            let (into, spare) = buffer.spare_pointer();
-            let len = spare.min(u32::try_from(bytes_max).unwrap_or(u32::MAX));
+            let spare = buffer.spare_mut();
             let receive = Syscall::Receive {
-                into,
-                len,
+                into: spare.as_mut_ptr(),
+                len: u32::try_from(spare.len().min(bytes_max)).unwrap_or(u32::MAX),
                 expects_wait: buffer.is_empty(),
             };
             let held = IoOperationResources::Buffer(self.descriptor().clone(), buffer);
@@ -208,11 +207,11 @@ impl TcpStream {
     /// Appends up to `bytes_max` bytes that have arrived to a buffer with room, and returns their number. `WouldBlock`
     /// if there are none. No other receive may be in flight.
     pub fn recv_now(&self, buffer: &mut PooledBuffer, bytes_max: usize) -> io::Result<usize> {
-        let (from, spare) = (self.descriptor().raw(), buffer.spare_mut());
-        let (into, len) = (spare.as_mut_ptr().cast(), spare.len().min(bytes_max));
-        // SAFETY: the buffer is borrowed through the call, and has room for `len` bytes.
-        let received = unsafe { libc::recv(from, into, len, libc::MSG_DONTWAIT) };
-        bytes_or_errno(received).inspect(|bytes| buffer.advance(*bytes))
+        let spare = buffer.spare_mut();
+        let len = spare.len().min(bytes_max);
+        let (bytes, _) = net::recv(&self.descriptor, &mut spare[..len], RecvFlags::DONTWAIT)?;
+        buffer.advance(bytes);
+        Ok(bytes)
     }
 
     /// Number of bytes waiting in the receive buffer.
@@ -270,14 +269,13 @@ impl TcpStream {
     /// Closes both directions: receives in flight return 0, sends fail, and the peer sees the end.
     /// Has no effect on closed sockets.
     pub fn shutdown(&self) {
-        // SAFETY: shutdown takes no pointers. Its only failure is a socket that is closed already.
-        unsafe { libc::shutdown(self.descriptor().raw(), libc::SHUT_RDWR) };
+        // Its only failure is a socket that is closed already.
+        let _ = net::shutdown(&self.descriptor, Shutdown::Both);
     }
 
     /// Lets the peer see the end after all that was sent. Receives go on.
     pub fn finish_sending(&self) {
-        // SAFETY: as in `shutdown`.
-        unsafe { libc::shutdown(self.descriptor().raw(), libc::SHUT_WR) };
+        let _ = net::shutdown(&self.descriptor, Shutdown::Write);
     }
 
     /// Returns the stream for another thread. Its events no longer wake this one, as they would with epoll.
@@ -291,30 +289,29 @@ impl TcpStream {
 
     /// Sends small segments at once (`TCP_NODELAY`).
     pub fn set_nodelay(&self) -> io::Result<()> {
-        set_option(self.descriptor(), libc::IPPROTO_TCP, libc::TCP_NODELAY, 1)
+        Ok(sockopt::set_tcp_nodelay(self, true)?)
     }
 
     /// Ends the connection when the peer's machine has acknowledged nothing for `timeout`, also while nothing is sent
     /// (`TCP_USER_TIMEOUT`, `SO_KEEPALIVE`).
     pub fn set_silence_timeout(&self, timeout: Duration) -> io::Result<()> {
-        let ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
-        let set = |level, option, value| set_option(self.descriptor(), level, option, value);
-        set(libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT, ms)?;
-        set(libc::IPPROTO_TCP, libc::TCP_KEEPIDLE, 1)?;
-        set(libc::IPPROTO_TCP, libc::TCP_KEEPINTVL, 1)?;
-        set(libc::SOL_SOCKET, libc::SO_KEEPALIVE, 1)
+        let ms = timeout.as_millis().min(OPTION_VALUE_MAX.into()) as u32;
+        sockopt::set_tcp_user_timeout(self, ms)?;
+        sockopt::set_tcp_keepidle(self, Duration::from_secs(1))?;
+        sockopt::set_tcp_keepintvl(self, Duration::from_secs(1))?;
+        Ok(sockopt::set_socket_keepalive(self, true)?)
     }
 
     /// Limits the kernel's send buffer (`SO_SNDBUF`).
     pub fn set_send_buffer_bytes(&self, bytes: u32) -> io::Result<()> {
-        let bytes = i32::try_from(bytes).unwrap_or(i32::MAX);
-        set_option(self.descriptor(), libc::SOL_SOCKET, libc::SO_SNDBUF, bytes)
+        let bytes = bytes.min(OPTION_VALUE_MAX) as usize;
+        Ok(sockopt::set_socket_send_buffer_size(self, bytes)?)
     }
 
     /// Limits the kernel's receive buffer (`SO_RCVBUF`).
     pub fn set_receive_buffer_bytes(&self, bytes: u32) -> io::Result<()> {
-        let bytes = i32::try_from(bytes).unwrap_or(i32::MAX);
-        set_option(self.descriptor(), libc::SOL_SOCKET, libc::SO_RCVBUF, bytes)
+        let bytes = bytes.min(OPTION_VALUE_MAX) as usize;
+        Ok(sockopt::set_socket_recv_buffer_size(self, bytes)?)
     }
 
     /// This side's address.
@@ -325,7 +322,7 @@ impl TcpStream {
 
 impl AsFd for TcpStream {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.descriptor().owned().as_fd()
+        self.descriptor.as_fd()
     }
 }
 
@@ -339,102 +336,25 @@ impl RawSocketAddress {
         }
     }
 
-    pub(crate) fn pointer(&self) -> *const libc::sockaddr {
-        (&raw const self.storage).cast()
-    }
-
+    /// The address that an accept has written.
     fn to_socket_addr(&self) -> io::Result<SocketAddr> {
-        match i32::from(self.storage.ss_family) {
-            libc::AF_INET => {
-                // SAFETY: the family says that the storage holds a sockaddr_in, which is smaller.
-                let name = unsafe { &*(&raw const self.storage).cast::<libc::sockaddr_in>() };
-                let ip = Ipv4Addr::from(u32::from_be(name.sin_addr.s_addr));
-                Ok(SocketAddrV4::new(ip, u16::from_be(name.sin_port)).into())
-            }
-            libc::AF_INET6 => {
-                // SAFETY: the family says that the storage holds a sockaddr_in6, which is smaller.
-                let name = unsafe { &*(&raw const self.storage).cast::<libc::sockaddr_in6>() };
-                let ip = Ipv6Addr::from(name.sin6_addr.s6_addr);
-                let port = u16::from_be(name.sin6_port);
-                Ok(SocketAddrV6::new(ip, port, name.sin6_flowinfo, name.sin6_scope_id).into())
-            }
-            _ => Err(io::Error::from_raw_os_error(libc::EAFNOSUPPORT)),
-        }
-    }
-}
-
-impl From<SocketAddr> for RawSocketAddress {
-    fn from(address: SocketAddr) -> Self {
-        let mut name = Self::empty();
-        match address {
-            SocketAddr::V4(v4) => {
-                let place = (&raw mut name.storage).cast::<libc::sockaddr_in>();
-                let in4 = libc::sockaddr_in {
-                    sin_family: libc::AF_INET as libc::sa_family_t,
-                    sin_port: v4.port().to_be(),
-                    sin_addr: libc::in_addr {
-                        s_addr: u32::from(*v4.ip()).to_be(),
-                    },
-                    sin_zero: [0; 8],
-                };
-                // SAFETY: the storage is large enough and aligned for every address family.
-                unsafe { place.write(in4) };
-                name.len = size_of::<libc::sockaddr_in>() as libc::socklen_t;
-            }
-            SocketAddr::V6(v6) => {
-                let place = (&raw mut name.storage).cast::<libc::sockaddr_in6>();
-                let in6 = libc::sockaddr_in6 {
-                    sin6_family: libc::AF_INET6 as libc::sa_family_t,
-                    sin6_port: v6.port().to_be(),
-                    sin6_flowinfo: v6.flowinfo(),
-                    sin6_addr: libc::in6_addr {
-                        s6_addr: v6.ip().octets(),
-                    },
-                    sin6_scope_id: v6.scope_id(),
-                };
-                // SAFETY: the storage is large enough and aligned for every address family.
-                unsafe { place.write(in6) };
-                name.len = size_of::<libc::sockaddr_in6>() as libc::socklen_t;
-            }
-        }
-        name
+        // SAFETY: all of the storage is initialised, and the length is within it.
+        let name = unsafe { SocketAddrAny::read((&raw const self.storage).cast(), self.len) };
+        Ok(SocketAddr::try_from(name)?)
     }
 }
 
 fn new_socket(address: SocketAddr) -> io::Result<SharedFd> {
-    let family = if address.is_ipv4() {
-        libc::AF_INET
-    } else {
-        libc::AF_INET6
+    let family = match address {
+        SocketAddr::V4(_) => AddressFamily::INET,
+        SocketAddr::V6(_) => AddressFamily::INET6,
     };
-    // SAFETY: socket takes no pointers.
-    let fd = unsafe { libc::socket(family, libc::SOCK_STREAM | libc::SOCK_CLOEXEC, 0) };
-    owned_or_errno(fd).map(SharedFd::new)
-}
-
-fn set_option(
-    descriptor: &SharedFd,
-    level: libc::c_int,
-    option: libc::c_int,
-    value: libc::c_int,
-) -> io::Result<()> {
-    let len = size_of::<libc::c_int>() as libc::socklen_t;
-    let value = (&raw const value).cast();
-    // SAFETY: the value is an int, as its length says, and lives through the call.
-    check(unsafe { libc::setsockopt(descriptor.raw(), level, option, value, len) })
+    let socket = net::socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+    Ok(SharedFd::new(socket))
 }
 
 fn local_name(descriptor: &SharedFd) -> io::Result<SocketAddr> {
-    let mut name = RawSocketAddress::empty();
-    // SAFETY: the storage is valid for writes of the length that is passed.
-    check(unsafe {
-        libc::getsockname(
-            descriptor.raw(),
-            (&raw mut name.storage).cast(),
-            &raw mut name.len,
-        )
-    })?;
-    name.to_socket_addr()
+    Ok(SocketAddr::try_from(net::getsockname(descriptor)?)?)
 }
 
 fn check(rc: libc::c_int) -> io::Result<()> {

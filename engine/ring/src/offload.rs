@@ -2,7 +2,7 @@
 //! ring operation (mkdir, rename, unlink, truncate), and long computations (compression of a large
 //! batch).
 //!
-//! Calls for one file system use the threads of its [`MountedFileSystem`](crate::Disk); the threads here are for
+//! Calls for one file system use the threads of its [`MountedFileSystem`](crate::MountedFileSystem); the threads here are for
 //! calls that concern several or none. Lookups of host names, which wait for other machines, and
 //! computations have their own threads. A thread is started when a call finds none idle, and is
 //! never pinned. Long blocking background work uses its own [`LowPriorityThreadPool`].

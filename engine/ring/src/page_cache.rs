@@ -11,9 +11,12 @@
 
 use crate::descriptor::SharedFd;
 use crate::file::position_for_call;
-use std::io;
+use rustix::fs::{Advice, fadvise, sendfile};
+use rustix::io::{Errno, ReadWriteFlags, pread, preadv2};
+use std::io::{self, IoSliceMut};
+use std::num::NonZeroU64;
 use std::ops::Range;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -76,30 +79,20 @@ pub(crate) fn load(descriptor: &SharedFd, range: Range<u64>) {
     let Ok(sink) = std::fs::File::options().write(true).open("/dev/null") else {
         return;
     };
-    advise(descriptor, &range, libc::POSIX_FADV_SEQUENTIAL);
-    let (mut offset, len) = (range.start as libc::off_t, range.end - range.start);
-    // SAFETY: the offset lives through the call.
-    unsafe {
-        libc::sendfile(
-            sink.as_raw_fd(),
-            descriptor.raw(),
-            &mut offset,
-            len as usize,
-        )
-    };
+    advise(descriptor, &range, Advice::Sequential);
+    let (mut offset, len) = (range.start, range.end - range.start);
+    let _ = sendfile(sink, descriptor, Some(&mut offset), len as usize);
 }
 
 /// Drops the clean pages of a range. Blocking.
 pub(crate) fn evict(descriptor: &SharedFd, range: Range<u64>) {
-    advise(descriptor, &range, libc::POSIX_FADV_DONTNEED);
+    advise(descriptor, &range, Advice::DontNeed);
 }
 
-fn advise(descriptor: &SharedFd, range: &Range<u64>, advice: libc::c_int) {
+fn advise(descriptor: &SharedFd, range: &Range<u64>, advice: Advice) {
     // A length of 0 would mean the rest of the file.
-    if !range.is_empty() {
-        let (offset, len) = (range.start as _, (range.end - range.start) as _);
-        // SAFETY: fadvise takes no pointers.
-        unsafe { libc::posix_fadvise(descriptor.raw(), offset, len, advice) };
+    if let Some(len) = NonZeroU64::new(range.end.saturating_sub(range.start)) {
+        let _ = fadvise(descriptor, range.start, Some(len), advice);
     }
 }
 
@@ -174,8 +167,7 @@ fn probe_positions(position: u64, len: u64) -> impl Iterator<Item = u64> {
 
 /// Whether a read at this position would wait now.
 pub(crate) fn would_wait(descriptor: &SharedFd, position: u64) -> bool {
-    let read = read(descriptor, &mut [0], position, libc::RWF_NOWAIT);
-    read.is_err_and(|error| error.raw_os_error() == Some(libc::EAGAIN))
+    read_nowait(descriptor, &mut [0], position) == Err(Errno::AGAIN)
 }
 
 /// Reads from the page cache; `None` if the data is not cached, and at the end of the file.
@@ -184,60 +176,49 @@ pub(crate) fn read_without_waiting(
     into: &mut [u8],
     position: u64,
 ) -> io::Result<Option<usize>> {
-    match read(descriptor, into, position, libc::RWF_NOWAIT) {
-        Err(error) if error.raw_os_error() == Some(libc::EAGAIN) => Ok(None),
+    match read_nowait(descriptor, into, position) {
+        Err(Errno::AGAIN) => Ok(None),
         // A file system without non-blocking reads, such as overlayfs.
-        Err(error) if error.raw_os_error() == Some(libc::EOPNOTSUPP) => {
+        Err(Errno::OPNOTSUPP) => {
             let is_cached =
                 !into.is_empty() && is_cached_in_map(descriptor, position, into.len() as u64);
-            is_cached
-                .then(|| read(descriptor, into, position, 0))
-                .transpose()
+            let read = is_cached.then(|| pread(descriptor, into, position));
+            Ok(read.transpose()?)
         }
         // Linux 5.9 and 5.10 may return this for data that is not cached.
         Ok(0) => Ok(None),
-        read => read.map(Some),
+        read => Ok(Some(read?)),
     }
 }
 
-pub(crate) fn read(
-    descriptor: &SharedFd,
-    into: &mut [u8],
-    position: u64,
-    flags: libc::c_int,
-) -> io::Result<usize> {
-    let vector = libc::iovec {
-        iov_base: into.as_mut_ptr().cast(),
-        iov_len: into.len(),
-    };
-    let position = position_for_call(position)?;
-    // SAFETY: the vector describes `into`, which is borrowed for writing through the call.
-    let read = unsafe {
-        match flags {
-            0 => libc::pread(descriptor.raw(), vector.iov_base, vector.iov_len, position),
-            _ => libc::preadv2(descriptor.raw(), &vector, 1, position, flags),
-        }
-    };
-    usize::try_from(read).map_err(|_| io::Error::last_os_error())
+fn read_nowait(descriptor: &SharedFd, into: &mut [u8], position: u64) -> Result<usize, Errno> {
+    // The kernel would take -1 for the descriptor's own position.
+    position_for_call(position).map_err(|_| Errno::INVAL)?;
+    let vectors = &mut [IoSliceMut::new(into)];
+    preadv2(descriptor, vectors, position, ReadWriteFlags::NOWAIT)
 }
 
 /// Writes the changed pages of a file to its device, and drops all its pages. This commits no journal, which
 /// appends to other files might wait for, so the file is not durable yet. Blocks.
 pub fn write_back_and_evict(file: &std::fs::File) -> io::Result<()> {
     let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
-    // SAFETY: no pointers; the descriptor is open, and a length of 0 is the whole file.
-    if unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, flags) } != 0 {
-        return Err(io::Error::last_os_error());
-    }
-    // SAFETY: as above.
-    unsafe { libc::posix_fadvise(file.as_raw_fd(), 0, 0, libc::POSIX_FADV_DONTNEED) };
+    write_back(file, 0, 0, flags)?;
+    let _ = fadvise(file, 0, None, Advice::DontNeed);
     Ok(())
+}
+
+/// `sync_file_range(2)`. A length of 0 is the rest of the file.
+pub(crate) fn write_back(file: impl AsFd, offset: i64, len: i64, flags: u32) -> io::Result<()> {
+    // SAFETY: the call takes no pointers.
+    match unsafe { libc::sync_file_range(file.as_fd().as_raw_fd(), offset, len, flags) } {
+        0 => Ok(()),
+        _ => Err(io::Error::last_os_error()),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::fd::AsRawFd;
 
     const BYTES: u64 = 1 << 20;
 
@@ -271,10 +252,7 @@ mod tests {
         for probe in [is_cached, is_cached_by_probing] {
             let (file, descriptor) = written_file();
             file.as_file().sync_all().unwrap();
-            let fd = file.as_file().as_raw_fd();
-            // SAFETY: fadvise takes no pointers.
-            let rc = unsafe { libc::posix_fadvise(fd, 0, 0, libc::POSIX_FADV_DONTNEED) };
-            assert_eq!(rc, 0);
+            fadvise(file.as_file(), 0, None, Advice::DontNeed).unwrap();
             // The kernel may ignore the advice, and a probing read starts to load the pages.
             assert!(!probe(&descriptor, 0, BYTES) || is_cached_in_map(&descriptor, 0, BYTES));
         }

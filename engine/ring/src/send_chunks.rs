@@ -20,6 +20,7 @@ use crate::file::File;
 use crate::in_flight::VectoredBuffers;
 use crate::net::TcpStream;
 use bytes::{Buf, Bytes};
+use rustix::net::SendFlags;
 use std::io;
 
 /// Maximum number of bytes that one stream sends before other tasks run.
@@ -44,13 +45,6 @@ pub enum Piece {
     },
 }
 
-/// What follows the bytes.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum NextSendChunkKind {
-    Nothing,
-    Slice,
-}
-
 impl TcpStream {
     /// Sends all `pieces`, in order. One caller at a time.
     pub async fn send_pieces(&self, mut pieces: Vec<Piece>) -> io::Result<()> {
@@ -66,13 +60,13 @@ impl TcpStream {
                     position,
                     len,
                 } => {
-                    self.send_gathered(std::mem::take(&mut run), NextSendChunkKind::Slice)
+                    self.send_gathered(std::mem::take(&mut run), libc::MSG_MORE)
                         .await?;
                     self.send_slice(&file, position, u64::from(len)).await?;
                 }
             }
         }
-        self.send_gathered(run, NextSendChunkKind::Nothing).await
+        self.send_gathered(run, 0).await
     }
 
     /// Sends all of `bytes`.
@@ -90,28 +84,20 @@ impl TcpStream {
     /// Sends as many of `bytes` as the socket accepts without waiting, and returns their number.
     /// `WouldBlock` if it is full.
     pub fn send_now(&self, bytes: &[u8]) -> io::Result<usize> {
-        let (to, flags) = (
-            self.descriptor().raw(),
-            libc::MSG_NOSIGNAL | libc::MSG_DONTWAIT,
-        );
-        // SAFETY: the bytes are borrowed through the call.
-        bytes_or_errno(unsafe { libc::send(to, bytes.as_ptr().cast(), bytes.len(), flags) })
+        let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
+        Ok(rustix::net::send(self, bytes, flags)?)
     }
 
-    /// Sends all of `pieces`, in few system calls.
-    async fn send_gathered(&self, pieces: Vec<Bytes>, next: NextSendChunkKind) -> io::Result<()> {
+    /// Sends all of `pieces`, in few system calls. `more` is `MSG_MORE` if a slice follows, and otherwise 0.
+    async fn send_gathered(&self, pieces: Vec<Bytes>, more: libc::c_int) -> io::Result<()> {
         let mut gather = VectoredBuffers::new(pieces);
-        let more = if next == NextSendChunkKind::Slice {
-            libc::MSG_MORE
-        } else {
-            0
-        };
         let flags = libc::MSG_NOSIGNAL | libc::MSG_DONTWAIT | more;
         while !gather.is_done() {
             gather.prepare(BYTES_PER_POLL);
             // SAFETY: header, vectors and pieces are behind the gather, which lives through it.
             let sent = unsafe { libc::sendmsg(self.descriptor().raw(), &gather.header, flags) };
-            gather.advance(self.sent_or_wait(bytes_or_errno(sent)).await?);
+            let sent = usize::try_from(sent).map_err(|_| io::Error::last_os_error());
+            gather.advance(self.sent_or_wait(sent).await?);
             if !gather.is_done() {
                 yield_now().await;
             }
@@ -155,12 +141,9 @@ impl TcpStream {
     }
 
     /// Returns an error if the peer has closed the connection, since Rust programs ignore SIGPIPE.
-    fn sendfile(&self, file: &File, position: u64, bytes: u64) -> io::Result<usize> {
-        let mut offset = libc::off_t::try_from(position)
-            .map_err(|_| io::Error::from_raw_os_error(libc::EINVAL))?;
-        let (to, from) = (self.descriptor().raw(), file.descriptor.raw());
-        // SAFETY: the offset lives through the call; the socket does not block.
-        bytes_or_errno(unsafe { libc::sendfile(to, from, &mut offset, bytes as usize) })
+    fn sendfile(&self, file: &File, mut position: u64, bytes: u64) -> io::Result<usize> {
+        let sent = rustix::fs::sendfile(self, file, Some(&mut position), bytes as usize);
+        Ok(sent?)
     }
 
     /// The number of sent bytes. If the socket was full, waits until it is writable and returns 0.
@@ -174,8 +157,4 @@ impl TcpStream {
             sent => sent,
         }
     }
-}
-
-pub(crate) fn bytes_or_errno(returned: libc::ssize_t) -> io::Result<usize> {
-    usize::try_from(returned).map_err(|_| io::Error::last_os_error())
 }

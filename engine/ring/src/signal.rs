@@ -3,9 +3,10 @@
 //! A signalfd receives a signal only if every thread blocks it. Threads inherit the signal mask, so
 //! `main` must call [`block`] before it starts a second thread.
 
-use crate::descriptor::{SharedFd, owned_or_errno};
+use crate::descriptor::SharedFd;
 use crate::driver::{IoOperationFuture, Syscall};
 use std::io;
+use std::os::fd::{FromRawFd, OwnedFd};
 
 /// A request to end the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +53,11 @@ pub async fn terminated() -> io::Result<TerminationSignal> {
     let set = signals();
     // SAFETY: the set is valid for the call.
     let fd = unsafe { libc::signalfd(-1, &set, libc::SFD_CLOEXEC) };
-    let signals = SharedFd::new(owned_or_errno(fd)?);
+    if fd < 0 {
+        return Err(io::Error::last_os_error());
+    }
+    // SAFETY: the kernel just returned this descriptor, so it is open and has no other owner.
+    let signals = SharedFd::new(unsafe { OwnedFd::from_raw_fd(fd) });
     let events = libc::POLLIN;
     IoOperationFuture::on_descriptor(Syscall::WaitReady { events }, signals.clone())
         .await

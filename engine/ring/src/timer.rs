@@ -80,13 +80,6 @@ pub struct Sleep {
 
 type TimerKey = (Instant, u64);
 
-impl Sleep {
-    /// The end of the sleep.
-    pub fn deadline(&self) -> Instant {
-        self.deadline
-    }
-}
-
 impl Future for Sleep {
     type Output = ();
 

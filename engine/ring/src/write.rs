@@ -82,7 +82,7 @@ impl File {
     }
 
     fn writes_inline(&self) -> bool {
-        self.write_path == RingOrInlineWriteMode::Inline && may_write_inline()
+        self.access.write_path == RingOrInlineWriteMode::Inline && may_write_inline()
     }
 
     fn write_inline(&self, gather: &mut VectoredBuffers, position: u64) -> io::Result<usize> {

@@ -10,13 +10,15 @@ mod socket;
 
 use super::IoDriverWaitTimeout;
 use super::syscall::Syscall;
-use crate::descriptor::{SharedFd, owned_or_errno};
+use crate::descriptor::SharedFd;
 use crate::in_flight::IoOperationKey;
-use crate::uring_setup::UringSetupError;
 use file_calls::EpollFileSyscallDispatcher;
+use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
+use rustix::io::ioctl_fionbio;
 use socket::{EpollSocket, error_of};
 use std::collections::VecDeque;
-use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::io;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -37,21 +39,12 @@ pub(super) struct EpollDriver {
 }
 
 impl EpollDriver {
-    pub(super) fn new(notifier: RawFd) -> Result<Self, UringSetupError> {
-        let set_up = || {
-            // SAFETY: epoll_create1 takes no pointers.
-            let epoll = owned_or_errno(unsafe { libc::epoll_create1(libc::EPOLL_CLOEXEC) })?;
-            let file_calls = EpollFileSyscallDispatcher::new()?;
-            register(&epoll, notifier, libc::EPOLLIN, NOTIFIER)?;
-            register(
-                &epoll,
-                file_calls.eventfd(),
-                libc::EPOLLIN,
-                FILE_CALLS_COMPLETED,
-            )?;
-            Ok((epoll, file_calls))
-        };
-        let (epoll, file_calls) = set_up().map_err(|error| UringSetupError::Limit { error })?;
+    pub(super) fn new(notifier: BorrowedFd<'_>) -> io::Result<Self> {
+        let epoll = epoll::create(CreateFlags::CLOEXEC)?;
+        let file_calls = EpollFileSyscallDispatcher::new()?;
+        register(&epoll, notifier, EventFlags::IN, NOTIFIER)?;
+        let completed = file_calls.eventfd();
+        register(&epoll, completed, EventFlags::IN, FILE_CALLS_COMPLETED)?;
         Ok(Self {
             epoll,
             events: Vec::with_capacity(EVENTS_MAX),
@@ -87,9 +80,8 @@ impl EpollDriver {
         let place = self.sockets.get_mut(descriptor.raw() as usize);
         let is_idle = |socket: &mut EpollSocket| socket.is(descriptor) && !socket.has_parked();
         if place.and_then(|it| it.take_if(is_idle)).is_some() {
-            let (epoll, no_event) = (self.epoll.as_raw_fd(), std::ptr::null_mut());
-            // SAFETY: a removal reads no event. It cannot fail for a descriptor that is registered.
-            unsafe { libc::epoll_ctl(epoll, libc::EPOLL_CTL_DEL, descriptor.raw(), no_event) };
+            // It cannot fail for a descriptor that is registered.
+            let _ = epoll::delete(&self.epoll, descriptor);
         }
     }
 
@@ -151,7 +143,7 @@ impl EpollDriver {
         }
     }
 
-    fn socket(&mut self, descriptor: &SharedFd) -> std::io::Result<&mut EpollSocket> {
+    fn socket(&mut self, descriptor: &SharedFd) -> io::Result<&mut EpollSocket> {
         let number = descriptor.raw() as usize;
         if self.sockets.len() <= number {
             self.sockets.resize_with(number + 1, || None);
@@ -159,34 +151,23 @@ impl EpollDriver {
         let place = &mut self.sockets[number];
         let known = place.take_if(|socket| !socket.is(descriptor)).is_none() && place.is_some();
         if !known {
-            socket::set_nonblocking(descriptor)?;
-            let events = libc::EPOLLIN | libc::EPOLLOUT | libc::EPOLLRDHUP;
-            register(&self.epoll, descriptor.raw(), events, number as u64)?;
+            ioctl_fionbio(descriptor, true)?;
+            let events = EventFlags::IN | EventFlags::OUT | EventFlags::RDHUP;
+            register(&self.epoll, descriptor, events, number as u64)?;
         }
         Ok(place.get_or_insert_with(|| EpollSocket::new(descriptor)))
     }
 }
 
 /// Makes `epoll` report `data` each time `descriptor` becomes ready for `events`.
-fn register(epoll: &OwnedFd, descriptor: RawFd, events: i32, data: u64) -> std::io::Result<()> {
-    let mut event = libc::epoll_event {
-        events: (events | libc::EPOLLET) as u32,
-        u64: data,
-    };
-    // SAFETY: the event lives through the call.
-    let rc = unsafe {
-        libc::epoll_ctl(
-            epoll.as_raw_fd(),
-            libc::EPOLL_CTL_ADD,
-            descriptor,
-            &mut event,
-        )
-    };
-    if rc == 0 {
-        Ok(())
-    } else {
-        Err(std::io::Error::last_os_error())
-    }
+fn register(
+    epoll: &OwnedFd,
+    descriptor: impl AsFd,
+    events: EventFlags,
+    data: u64,
+) -> io::Result<()> {
+    let (data, edges) = (EventData::new_u64(data), events | EventFlags::ET);
+    Ok(epoll::add(epoll, descriptor, data, edges)?)
 }
 
 /// Set to false when the kernel (before 5.11) or a sandbox denies `epoll_pwait2`.
@@ -230,7 +211,7 @@ fn wait_nanoseconds(
     epoll: &OwnedFd,
     events: &mut Vec<libc::epoll_event>,
     left: Duration,
-) -> std::io::Result<usize> {
+) -> io::Result<usize> {
     let left = libc::timespec {
         tv_sec: left.as_secs() as libc::time_t,
         tv_nsec: left.subsec_nanos().into(),
@@ -248,7 +229,7 @@ fn wait_nanoseconds(
             0,
         )
     };
-    usize::try_from(got).map_err(|_| std::io::Error::last_os_error())
+    usize::try_from(got).map_err(|_| io::Error::last_os_error())
 }
 
 /// Rounds the time up to milliseconds; `None` waits forever.
@@ -256,7 +237,7 @@ fn wait_milliseconds(
     epoll: &OwnedFd,
     events: &mut Vec<libc::epoll_event>,
     left: Option<Duration>,
-) -> std::io::Result<usize> {
+) -> io::Result<usize> {
     let milliseconds = left.map_or(-1, |left| {
         i32::try_from(left.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX)
     });
@@ -264,5 +245,5 @@ fn wait_milliseconds(
     // SAFETY: the buffer has the given capacity.
     let got =
         unsafe { libc::epoll_wait(epoll.as_raw_fd(), events.as_mut_ptr(), room, milliseconds) };
-    usize::try_from(got).map_err(|_| std::io::Error::last_os_error())
+    usize::try_from(got).map_err(|_| io::Error::last_os_error())
 }

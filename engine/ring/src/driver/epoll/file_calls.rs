@@ -5,13 +5,14 @@
 //! taken, even if the future was dropped.
 
 use super::socket::result_or_errno;
-use crate::descriptor::{SharedFd, owned_or_errno};
+use crate::descriptor::SharedFd;
 use crate::disk::{DiskCallKind, MountedFileSystem};
 use crate::driver::syscall::Syscall;
 use crate::in_flight::IoOperationKey;
+use rustix::event::{EventfdFlags, eventfd};
 use std::collections::VecDeque;
 use std::io;
-use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -46,14 +47,12 @@ unsafe impl Send for BlockingFileSyscall {}
 
 impl EpollFileSyscallDispatcher {
     pub(super) fn new() -> io::Result<Self> {
-        // SAFETY: eventfd takes no pointers.
-        let fd = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC | libc::EFD_NONBLOCK) };
         Ok(Self {
             writes: Vec::new(),
             results: Arc::new(EpollFileSyscallResults {
                 completions: Mutex::default(),
                 has_signalled: AtomicBool::new(false),
-                eventfd: owned_or_errno(fd)?,
+                eventfd: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
             }),
         })
     }
@@ -83,8 +82,8 @@ impl EpollFileSyscallDispatcher {
     }
 
     /// Reports an edge when new results are available. Never read, since edges are enough.
-    pub(super) fn eventfd(&self) -> RawFd {
-        self.results.eventfd.as_raw_fd()
+    pub(super) fn eventfd(&self) -> BorrowedFd<'_> {
+        self.results.eventfd.as_fd()
     }
 
     /// Moves the results to `out`.
@@ -112,9 +111,7 @@ impl EpollFileSyscallResults {
             .expect("lock poisoned")
             .extend(completions);
         if !self.has_signalled.swap(true, Ordering::SeqCst) {
-            let one = 1u64.to_ne_bytes();
-            // SAFETY: `one` is valid for its length.
-            unsafe { libc::write(self.eventfd.as_raw_fd(), one.as_ptr().cast(), one.len()) };
+            let _ = rustix::io::write(&self.eventfd, &1u64.to_ne_bytes());
         }
     }
 }

@@ -7,6 +7,7 @@
 use crate::descriptor::{CloseOnDropFd, SharedFd};
 use crate::driver::syscall::Syscall;
 use crate::in_flight::IoOperationKey;
+use rustix::io::ioctl_fionbio;
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::RawFd;
@@ -165,23 +166,13 @@ pub(super) fn begin_connect(descriptor: &SharedFd, call: Syscall) -> Option<i32>
     let Syscall::Connect { name, len } = call else {
         unreachable!("{call:?} is not a connect")
     };
-    if let Err(error) = set_nonblocking(descriptor) {
-        return Some(error_of(&error));
+    if let Err(errno) = ioctl_fionbio(descriptor, true) {
+        return Some(-errno.raw_os_error());
     }
     // SAFETY: the slot of the operation holds the name until it completes.
     match result_or_errno(unsafe { libc::connect(descriptor.raw(), name, len) } as isize) {
         failed if failed == -libc::EINPROGRESS => None,
         outcome => Some(outcome),
-    }
-}
-
-/// Puts a socket into non-blocking mode.
-pub(super) fn set_nonblocking(descriptor: &SharedFd) -> io::Result<()> {
-    let mut on: libc::c_int = 1;
-    // SAFETY: FIONBIO reads an int through the pointer during the call.
-    match unsafe { libc::ioctl(descriptor.raw(), libc::FIONBIO, &mut on) } {
-        0 => Ok(()),
-        _ => Err(io::Error::last_os_error()),
     }
 }
 
