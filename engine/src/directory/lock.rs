@@ -6,13 +6,15 @@
 //! the same process, and it is released when the process closes any descriptor of the file.
 //! Therefore a table holds the locked files of this process, and a file in the table is never
 //! opened again. The kernel releases the lock when the process ends, even after a crash.
+//!
+//! An operator whose start is refused may delete that file, so the directory itself has a `flock` too.
 
 use crate::disk;
 use crate::disk::error::DiskError;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 use std::collections::BTreeMap;
-use std::fs::{File, OpenOptions};
+use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -29,6 +31,7 @@ static LOCKED: Mutex<BTreeMap<FileId, Arc<File>>> = Mutex::new(BTreeMap::new());
 #[derive(Debug)]
 pub(crate) struct LogDirectoryLock {
     file: FileId,
+    directory: File,
 }
 
 /// Why a directory could not be locked.
@@ -60,9 +63,17 @@ impl LogDirectoryLock {
         let file = disk::open(&options, &path).map_err(LogDirectoryLockError::Io)?;
         fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)
             .map_err(|error| to_lock_error(&file, error))?;
+        let directory = disk::open_to_read(directory).map_err(LogDirectoryLockError::Io)?;
+        // Network file systems cannot lock a directory.
+        if let Err(TryLockError::WouldBlock) = directory.try_lock() {
+            return Err(LogDirectoryLockError::Held(None));
+        }
         let id = id_of(&path).map_err(LogDirectoryLockError::Io)?;
         locked.insert(id, Arc::new(file));
-        Ok(Self { file: id })
+        Ok(Self {
+            file: id,
+            directory,
+        })
     }
 
     /// Whether the locked file was deleted. A rename or an unmount does not delete it.
@@ -75,6 +86,8 @@ impl LogDirectoryLock {
 
 impl Drop for LogDirectoryLock {
     fn drop(&mut self) {
+        // A child process that is being started has a copy of the descriptor.
+        let _ = self.directory.unlock();
         locked().remove(&self.file);
     }
 }
@@ -134,6 +147,17 @@ mod tests {
         }
         drop(lock);
         assert!(in_other_process().contains("Ok("));
+        LogDirectoryLock::take(directory.path()).unwrap();
+    }
+
+    #[test]
+    fn deleting_the_file_admits_no_second_user() {
+        let directory = tempfile::tempdir().unwrap();
+        let lock = LogDirectoryLock::take(directory.path()).unwrap();
+        std::fs::remove_file(directory.path().join(FILE)).unwrap();
+        let second = LogDirectoryLock::take(directory.path());
+        assert!(matches!(second, Err(LogDirectoryLockError::Held(None))));
+        drop(lock);
         LogDirectoryLock::take(directory.path()).unwrap();
     }
 
