@@ -6,6 +6,7 @@
 
 pub(crate) mod checkpoint;
 pub(crate) mod contents;
+pub(crate) mod cut_segments;
 mod deleted_segments;
 mod empty_log;
 pub mod format;

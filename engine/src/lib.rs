@@ -61,6 +61,7 @@ pub use direct::{ReaderId, expire_direct_buffers};
 pub use directory::contents::{
     LogDirectoryContentsSummary, MetadataLogPresenceOnDisk, identity_file,
 };
+pub use directory::cut_segments::PlannedCutCheck;
 pub use directory::health::LogDirectoryHealth;
 pub use directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
 pub use directory::partition_name::{PartitionDirectoryKind, TopicPartition};

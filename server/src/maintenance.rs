@@ -1,10 +1,11 @@
-//! Periodic work on all logs: retention, compaction, reserved space, checkpoints, expiry of producers, failed and vanished
+//! Periodic work on all logs: retention, compaction, reserved space, checkpoints, expiry of producers, cut segments, failed and vanished
 //! log directories; the expiry of delegation tokens; and the counts of the audit log.
 
 pub(crate) mod audit_minutes;
 pub(crate) mod busy_logs;
 pub(crate) mod checkpoints;
 pub(crate) mod cleaner;
+pub(crate) mod cut_segments;
 pub(crate) mod directory_presence;
 pub(crate) mod failed_directories;
 pub(crate) mod full_disks;

@@ -37,7 +37,7 @@ pub(crate) struct Journaling {
 /// What was chosen for a write before its batches are known.
 #[derive(Default)]
 pub(crate) struct Way {
-    /// It has room for all that is queued, up to its largest entry.
+    /// It has reserved room for all queued batches, or for as many as fit into one entry.
     pub(crate) sender: Option<Rc<Sender>>,
     pub(crate) bypass: Bypass,
 }
@@ -137,7 +137,7 @@ impl Log {
     }
 
     /// The position and the offset up to which the active segment's file has all batches.
-    pub(super) fn end_of_file(&self) -> (Position, Offset) {
+    pub(crate) fn end_of_file(&self) -> (Position, Offset) {
         let first_pending =
             |it: &Arc<Attachment>| it.pending().first().map(|it| (it.position, it.offset));
         let first = self.journaling.attachment().and_then(first_pending);

@@ -27,6 +27,8 @@ pub(crate) struct ActiveFile {
     readable: Position,
     /// The end after the write in flight.
     written: Position,
+    /// What the file has got between the last two checks of `directory/cut_segments`.
+    pub(crate) grown: Range<Position>,
     /// The bytes that the file had blocks for when it was created. None are added, since appends would wait for that.
     reserved_bytes: u64,
     /// Their share of the limit.
@@ -66,6 +68,7 @@ impl ActiveFile {
             has_unflushed_marker: false,
             readable: end,
             written: end,
+            grown: Position::ZERO..end,
             reserved_bytes: 0,
             reservation: None,
             is_cut: false,

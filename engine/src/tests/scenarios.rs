@@ -202,6 +202,8 @@ fn write_and_come_back(world: &mut World) -> Result<(), Stop> {
         world.flush(&mut log, LogFlushScope::WholeLog)?;
     }
     world.flush(&mut log, LogFlushScope::SealedSegments)?;
+    let check = log.start_cut_check();
+    assert!(!check.is_some_and(|it| it.is_batch_missing()));
     world.read(&log)?;
     fault::set_cold(true);
     let read = world.read(&log);

@@ -16,6 +16,7 @@ use protocol::topic_name;
 use ring::event::{LocalNotify, first_of};
 use ring::{DiskCallKind, MountedFileSystem};
 
+use super::cut_segments;
 use crate::log_dir_moves::LogDirMoves;
 
 /// A request to the metadata shard to write the checkpoints of one log directory now. A node that stops
@@ -76,6 +77,8 @@ impl ShardRequest for CollectCheckpointsShardRequest {
     type Response = Vec<PartitionCheckpointOffsets>;
 
     fn serve(self, shard: &Rc<Shard>, done: Responder<Vec<PartitionCheckpointOffsets>>) {
+        // The shard is awake anyway.
+        cut_segments::check(shard, self.directory);
         let partitions = shard.partitions();
         let checkpoints = partitions.iter().filter_map(|partition| {
             let high_watermark = partition.high_watermark();

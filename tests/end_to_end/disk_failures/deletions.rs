@@ -1,4 +1,4 @@
-//! Shows: a deleted topic frees its reserved blocks at once, and a segment that another program deletes takes no more appends.
+//! Shows: a deleted topic frees its reserved blocks at once, and a segment that another program deletes or cuts takes no more appends.
 
 use std::os::unix::fs::MetadataExt;
 use std::{fs, io};
@@ -103,5 +103,34 @@ fn a_deleted_active_segment_takes_no_more_appends() -> io::Result<()> {
         assert_ne!(error_of(topic)?, 0, "{topic}");
     }
     assert_eq!(error_of("kept")?, 0, "its deleted segment was closed");
+    Ok(())
+}
+
+#[test]
+fn an_emptied_active_segment_takes_its_directory_offline() -> io::Result<()> {
+    let places = tempfile::tempdir()?;
+    let directories = ["a", "b"].map(|name| places.path().join(name));
+    let names = directories.each_ref().map(|it| it.to_string_lossy());
+    let setup = Setup::new()
+        .of(Target::Chiplog)
+        .set("log.dirs", &names.join(","))
+        .set("replica.high.watermark.checkpoint.interval.ms", "100");
+    let node = Node::start_with(setup);
+    node.create_topic("kept", 1);
+    node.create_topic("emptied", 1);
+    let (mut client, records) = (node.connect(), batch(&[b"value"]));
+    let mut error_of = |topic| produce_to(&mut client, topic, &records).map(|it| it.0);
+    assert_eq!((error_of("kept")?, error_of("emptied")?), (0, 0));
+
+    let segment = format!("{:020}.log", 0);
+    fs::File::create(directories[1].join("emptied-0").join(&segment))?;
+    error_of("emptied")?;
+    node.wait_for_line(&[
+        "log directory is offline",
+        "has cut the active segment",
+        &segment,
+    ]);
+    assert_ne!(error_of("emptied")?, 0);
+    assert_eq!(error_of("kept")?, 0);
     Ok(())
 }
