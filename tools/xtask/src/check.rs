@@ -11,7 +11,7 @@ use std::time::Instant;
 use crate::console::{self, LintMode};
 use crate::gen_messages::{self, CodegenMode};
 use crate::step::{XtaskError, cargo, timed};
-use crate::{clients, data, defects, fuzz, peers, system_packages};
+use crate::{clients, data, peers, system_packages};
 
 /// Which tests run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,10 +60,6 @@ pub fn run(coverage: Suite) -> Result<(), XtaskError> {
         )));
     }
     tested?;
-    if coverage == Suite::Full {
-        timed("injected defects", "cargo xtask defects", defects::run)?;
-        timed("fuzz targets", "cargo xtask fuzz --build", fuzz::build)?;
-    }
     println!("check passed in {:.0} s", begin.elapsed().as_secs_f64());
     Ok(())
 }

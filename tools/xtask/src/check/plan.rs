@@ -195,6 +195,8 @@ pub fn schedule(programs: &[TestProgram], coverage: Suite) -> Result<Schedule, X
             REPLICATION_SIMULATION,
             &[REPLICATION_SEEDS],
         ));
+        background.push(xtask_job("injected defects", &["defects"]));
+        background.push(xtask_job("fuzz targets", &["fuzz", "--build"]));
     }
     Ok(Schedule {
         exclusive,
@@ -289,6 +291,17 @@ fn cargo_job(name: &str, arguments: &[&str], variables: &[EnvVariable]) -> Job {
         name: name.to_owned(),
         command,
         repeat_with: cargo_line(arguments, variables),
+    }
+}
+
+/// Runs this program again. The build has replaced its file.
+fn xtask_job(name: &str, arguments: &[&str]) -> Job {
+    let mut command = Command::new("/proc/self/exe");
+    command.args(arguments);
+    Job {
+        name: name.to_owned(),
+        command,
+        repeat_with: format!("cargo xtask {}", arguments.join(" ")),
     }
 }
 
