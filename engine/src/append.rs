@@ -7,13 +7,12 @@
 //! sets offsets, leader epochs and times for all that is queued, and plans one write, with
 //! `write_buffers`, `copies` and `roll`; `route` chooses between a journal and the segment; `write`, its rarer `steps` and
 //! `index_writes` write to the files; `finish` updates the log from what is `in_flight`, and returns the
-//! results. `flush` makes the result durable, and `blocking` does all steps at once.
+//! results. `flush` makes the result durable.
 //!
 //! Work that needs the device is kept apart from the appends: ahead of them `zeroes`, and `reserve_blocks` for the
 //! `next_segment`, in proportion to the `write_rate`; behind them `write_back` and `flush`.
 
 pub(crate) mod assign_offsets_and_plan_write;
-pub(crate) mod blocking;
 pub(crate) mod check_batches_and_enqueue;
 pub(crate) mod copies;
 pub(crate) mod finish;

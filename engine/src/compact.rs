@@ -72,8 +72,8 @@ impl Log {
         self.compaction.cleaned_to
     }
 
-    /// Sets the offset found in the cleaner checkpoint at start-up.
-    pub(crate) fn set_cleaned_to(&mut self, offset: Option<Offset>) {
+    /// Sets the end of the compacted part: from the cleaner checkpoint at start-up, or for a copy from its log.
+    pub fn set_cleaned_to(&mut self, offset: Option<Offset>) {
         self.compaction.cleaned_to = offset;
     }
 

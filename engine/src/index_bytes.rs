@@ -102,12 +102,7 @@ pub fn record_since(
 ) -> Result<Option<TimestampAndOffset>, Damaged> {
     let located =
         BatchLocation::parse(batch, Position::ZERO).map_err(|it| Damaged::Batch(it.to_string()))?;
-    let found = first_in_batch(batch, &located, from, time).map_err(Damaged::Batch)?;
-    Ok(found.map(|(timestamp, offset)| TimestampAndOffset {
-        timestamp,
-        offset,
-        leader_epoch: located.leader_epoch,
-    }))
+    first_in_batch(batch, &located, from, time).map_err(Damaged::Batch)
 }
 
 /// Adds the aborted transactions with records in `from..to`. `Break` means that later segments have no more of them.

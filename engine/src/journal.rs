@@ -1,7 +1,10 @@
 //! The journal: one write, or one sync, for the batches that all shards have for a log directory.
 //!
-//! A batch counts as written when the journal has it. It stays in memory as *pending*, and reaches its segment within about
-//! a second. A journal is never needed for a write: one that does not fit goes to its segment.
+//! A batch can be acknowledged when the journal has it. It stays in memory as *pending*, and reaches its segment within about
+//! a second. No write waits for room in a journal: one that does not fit goes to its segment.
+//!
+//! A *marker* is a file beside a segment, and names the journal that has entries for it. A log creates it with a write that
+//! still goes to the segment. A *mark* is a line in `meta.properties`, and shows that the node has journals.
 //!
 //! - On a shard: `choice` and `senders` choose the journal, `append/route` decides for the log, and `sender` collects the entries of a turn.
 //! - Between the threads: `queue` has those entries, and `positions` says what fits.
@@ -84,8 +87,8 @@ impl Limits {
             Kind::Small => 32,
             // Each segment is synced about three times for each round through the file.
             Kind::Synced => 64,
-            // It covers the pauses of a disk, whose rate follows the cores. The kernel writes dirty pages back all the
-            // time when they reach a tenth of the memory, and this is at most a third of that.
+            // It must hold what arrives while the disk pauses, and a node with more cores receives more. The kernel writes
+            // dirty pages back all the time when they reach a tenth of the memory, and this is at most a third of that.
             Kind::Large => ((memory_bytes >> 20) / 4)
                 .min(64 * ring::cores() as u64)
                 .clamp(32, 512),

@@ -300,18 +300,6 @@ impl Log {
         self.epochs.end_of(epoch, self.log_end)
     }
 
-    /// Number of known idempotent producers.
-    #[cfg(test)]
-    pub(crate) fn producer_count(&self) -> usize {
-        self.producers.iter().len()
-    }
-
-    /// Number of queued bytes.
-    #[cfg(test)]
-    pub(crate) fn queued_bytes(&self) -> usize {
-        self.queue.bytes()
-    }
-
     /// Whether it was opened without records that a damaged or missing journal may have had.
     pub fn has_lost_journal(&self) -> bool {
         self.has_lost_journal

@@ -191,7 +191,8 @@ impl Log {
                 leader_epoch,
                 origin: AppendOrigin::Leader,
             };
-            (self.append_durably_blocking(append, now)).map_err(io::Error::other)?;
+            self.append_now(append, now).map_err(io::Error::other)?;
+            self.flush_blocking().map_err(io::Error::other)?;
         }
         if !lost.is_empty() {
             self.report_skipped(Offsets(&lost));

@@ -147,7 +147,13 @@ struct SegmentReadView {
     next_base: Offset,
     file: File,
     end: Position,
-    boundary: Option<Position>,
+}
+
+impl LogReadRange {
+    /// How far a slice that begins at `start` may reach.
+    fn reach(&self, start: Position) -> Position {
+        start + self.bytes_max.min(REACH_MAX)
+    }
 }
 
 impl Log {
@@ -226,38 +232,32 @@ impl Log {
         if from.upper_bound < next_base {
             return None;
         }
-        let reach = first.position + from.bytes_max.min(REACH_MAX);
-        let view = match self.segments.sealed.get(at) {
-            Some(segment) => SegmentReadView {
-                base: segment.base_offset,
-                next_base,
-                file: segment.open_file()?,
-                end: segment.end,
-                boundary: segment.boundary_before(reach),
-            },
-            None if !self.is_in_file(reach) => return None,
-            None => SegmentReadView {
-                base: self.segments.active.base_offset,
-                next_base,
-                file: self.segments.active.file.shared().clone(),
-                end: self.segments.active.file.end(),
-                boundary: self.segments.active.boundary_before(reach),
-            },
+        let (active, reach) = (&self.segments.active, from.reach(first.position));
+        let (file, end, boundary) = match self.segments.sealed.get(at) {
+            Some(it) if it.base_offset == base => {
+                (it.open_file()?, it.end, it.boundary_before(reach))
+            }
+            None if active.base_offset == base && self.is_in_file(reach) => {
+                let file = active.file.shared().clone();
+                (file, active.file.end(), active.boundary_before(reach))
+            }
+            _ => return None,
         };
-        if view.base != base {
-            return None;
-        }
-        let limit = view.end;
-        Some(slice_from(from, view, &first, limit, &self.read_cursors))
+        let view = SegmentReadView {
+            base,
+            next_base,
+            file,
+            end,
+        };
+        let cursors = &self.read_cursors;
+        Some(slice_from(from, view, &first, end, boundary, cursors))
     }
 
     fn plan_read(&self, from: LogReadRange) -> PendingLogRead {
         let active = &self.segments.active;
         let start = active.start_of(from.offset);
         let boundary = match start {
-            SegmentSearchStart::At(floor) => {
-                active.boundary_before(floor.position + from.bytes_max.min(REACH_MAX))
-            }
+            SegmentSearchStart::At(floor) => active.boundary_before(from.reach(floor.position)),
             SegmentSearchStart::InFile => None,
         };
         PendingLogRead {
@@ -305,8 +305,9 @@ impl PendingLogRead {
             let Some(first) = self.find_in(at, &view, from.offset).await? else {
                 continue;
             };
-            let view = self.with_boundary(at, view, &first);
-            return Ok(slice_from(from, view, &first, limit, &self.cursors));
+            let boundary = self.boundary_before(at, from.reach(first.position));
+            let cursors = &self.cursors;
+            return Ok(slice_from(from, view, &first, limit, boundary, cursors));
         }
         Ok(LogSlice::empty(self.active.file))
     }
@@ -323,7 +324,6 @@ impl PendingLogRead {
                 next_base: self.log_end,
                 file: active.file.clone(),
                 end: active.end,
-                boundary: active.boundary,
             });
         };
         let next = self.sealed.get(at + 1);
@@ -332,7 +332,6 @@ impl PendingLogRead {
             next_base: next.map_or(self.active.base_offset, |next| next.base_offset),
             file: segment.file(self.disk()).await?,
             end: segment.end,
-            boundary: None,
         })
     }
 
@@ -364,33 +363,13 @@ impl PendingLogRead {
         find(&view.file, walk, |b| b.last_offset >= offset).await
     }
 
-    async fn floor(
-        &self,
-        at: usize,
-        offset: Offset,
-    ) -> io::Result<IndexedPositionWithOffsetBounds> {
+    /// The last known batch start at or before `reach`.
+    fn boundary_before(&self, at: usize, reach: Position) -> Option<Position> {
+        let active = &self.active;
         match self.sealed.get(at) {
-            Some(segment) => segment.floor(offset, self.disk()).await,
-            None if offset == self.from.offset => self.resolve(&self.active.start, offset).await,
-            None => self.resolve(&self.active.bound, offset).await,
-        }
-    }
-
-    /// Sets the batch boundary before the end of the slice, now that the first batch is known.
-    fn with_boundary(
-        &self,
-        at: usize,
-        view: SegmentReadView,
-        first: &BatchLocation,
-    ) -> SegmentReadView {
-        let reach = first.position + self.from.bytes_max.min(REACH_MAX);
-        let boundary = match self.sealed.get(at) {
             Some(segment) => segment.boundary_before(reach),
-            None => view
-                .boundary
-                .max(self.active.index_in_file.boundary_before(reach)),
-        };
-        SegmentReadView { boundary, ..view }
+            None => (active.boundary).max(active.index_in_file.boundary_before(reach)),
+        }
     }
 
     /// The position up to which the segment may be read.
@@ -403,12 +382,17 @@ impl PendingLogRead {
         Ok(beyond.map_or(view.end, |batch| batch.position))
     }
 
-    /// Where a look-up in the active segment starts.
-    async fn resolve(
+    /// Where a look-up of the read's offset or upper bound starts.
+    async fn floor(
         &self,
-        start: &SegmentSearchStart,
+        at: usize,
         offset: Offset,
     ) -> io::Result<IndexedPositionWithOffsetBounds> {
+        let start = match self.sealed.get(at) {
+            Some(segment) => return segment.floor(offset, self.disk()).await,
+            None if offset == self.from.offset => &self.active.start,
+            None => &self.active.bound,
+        };
         if let SegmentSearchStart::At(floor) = start {
             return Ok(*floor);
         }
@@ -449,6 +433,7 @@ fn slice_from(
     view: SegmentReadView,
     first: &BatchLocation,
     limit: Position,
+    boundary: Option<Position>,
     cursors: &Cursors,
 ) -> LogSlice {
     let available_bytes = limit.0.saturating_sub(first.position.0);
@@ -463,7 +448,7 @@ fn slice_from(
     };
     let end = first.position + bytes;
     // End with a complete batch if that loses few bytes: readers discard an incomplete one.
-    let boundary = view.boundary.filter(|b| *b >= first.end() && *b <= end);
+    let boundary = boundary.filter(|b| *b >= first.end() && *b <= end);
     if let Some(boundary) = boundary.filter(|b| end < limit && end - *b <= bytes / 8) {
         slice.len = boundary - first.position;
         cursors.insert(&slice.file, view.base, boundary);

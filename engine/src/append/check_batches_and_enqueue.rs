@@ -7,7 +7,7 @@
 use crate::append::AppendError::{Corrupt, InvalidRecord};
 use crate::append::record_rules::BatchTimestampRange;
 use crate::append::up_conversion::LegacyRecordSet;
-use crate::append::validate_and_convert::{UnvalidatedAppend, Validation, validate_if_small};
+use crate::append::validate_and_convert::UnvalidatedAppend;
 use crate::append::{AppendError, AppendOrigin, AppendRequest, record_rules};
 use crate::config::{BatchValidationLevel, LogConfig};
 use crate::disk::reserves::Priority;
@@ -84,10 +84,7 @@ impl QueuedAppend {
         }
         let mut queued = Self::without_batches(append);
         queued.check_batches(config)?;
-        Ok(match validate_if_small(&mut queued, config, now)? {
-            Validation::Done => AppendCheckOutcome::Ready(queued),
-            Validation::TakesLong => UnvalidatedAppend::of_batch(queued, config),
-        })
+        UnvalidatedAppend::of_batch(queued, config, now)
     }
 
     pub(super) fn without_batches(append: AppendRequest) -> Self {
@@ -200,10 +197,7 @@ impl AppendQueue {
     pub(crate) fn remove(&mut self, count: usize) {
         let removed = self.appends[..count].iter();
         self.bytes -= removed.map(|it| it.bytes.len()).sum::<usize>();
-        match count == self.appends.len() {
-            true => self.appends.clear(),
-            false => drop(self.appends.drain(..count)),
-        }
+        self.appends.drain(..count);
     }
 
     pub(crate) fn bytes(&self) -> usize {

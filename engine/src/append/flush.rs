@@ -55,12 +55,9 @@ pub struct PlannedLogFlush {
 #[derive(Debug)]
 #[must_use = "what was flushed must be given to finish_flush"]
 pub struct LogFlushResult {
-    recovery_point: Offset,
+    /// Its files are flushed again if it did not begin.
+    plan: PlannedLogFlush,
     outcome: Result<(), LogFlushError>,
-    /// To be flushed again if the flush did not begin.
-    sealed: Vec<Arc<SealedSegment>>,
-    names: bool,
-    marker: bool,
 }
 
 /// Why a flush failed.
@@ -163,19 +160,20 @@ impl Log {
 
     /// Takes back a flush that ran.
     pub fn finish_flush(&mut self, flushed: LogFlushResult) -> Result<(), AppendError> {
+        let LogFlushResult { plan, outcome } = flushed;
         self.flush.in_flight = None;
         let was_retrying = std::mem::take(&mut self.flush.is_retrying);
-        match flushed.outcome {
+        match outcome {
             Ok(()) => {}
             Err(LogFlushError::NotBegun(error)) => {
                 if !was_retrying {
                     tracing::warn!(partition = %self.topic_partition, %error, "flush could not start; it will be retried");
                 }
                 self.flush.is_retrying = true;
-                let newer = std::mem::replace(&mut self.flush.unsynced, flushed.sealed);
+                let newer = std::mem::replace(&mut self.flush.unsynced, plan.sealed);
                 self.flush.unsynced.extend(newer);
-                self.flush.new_names |= flushed.names;
-                self.flush.marker_changed |= flushed.marker;
+                self.flush.new_names |= plan.names;
+                self.flush.marker_changed |= plan.marker;
                 return Err(AppendError::WriteFailed(error.to_string()));
             }
             Err(LogFlushError::Failed(error)) => {
@@ -188,16 +186,15 @@ impl Log {
             return Err(AppendError::Offline(reason.to_string()));
         }
         // A truncation may have lowered the log end meanwhile.
-        let reached = flushed.recovery_point.min(self.log_end);
+        let reached = plan.recovery_point.min(self.log_end);
         self.recovery_point = self.recovery_point.max(reached);
         self.flush
             .deleted_unsynced
-            .take_if(|it| *it <= flushed.recovery_point);
+            .take_if(|it| *it <= plan.recovery_point);
         self.extend_recovery_point();
-        flushed
-            .sealed
-            .iter()
-            .for_each(record_times::check_in_background);
+        for segment in &plan.sealed {
+            record_times::check_in_background(segment);
+        }
         self.assert_order();
         Ok(())
     }
@@ -234,7 +231,8 @@ impl PlannedLogFlush {
                 .await
                 .map_err(LogFlushError::Failed);
         }
-        self.ended(outcome)
+        let plan = self;
+        LogFlushResult { plan, outcome }
     }
 
     /// Runs the flush on the calling thread.
@@ -244,17 +242,8 @@ impl PlannedLogFlush {
             Some(file) => disk::sync_data(file).map_err(LogFlushError::Failed),
             None => Ok(()),
         });
-        self.ended(outcome)
-    }
-
-    fn ended(self, outcome: Result<(), LogFlushError>) -> LogFlushResult {
-        LogFlushResult {
-            recovery_point: self.recovery_point,
-            outcome,
-            sealed: self.sealed,
-            names: self.names,
-            marker: self.marker,
-        }
+        let plan = self;
+        LogFlushResult { plan, outcome }
     }
 
     /// Syncs everything but the active segment.

@@ -14,7 +14,7 @@ use crate::disk;
 use crate::disk::error::errno;
 use crate::log::Log;
 use crate::segment::file_name::{self, SegmentFileKind};
-use crate::segment::open_files::{self, PreparedSegmentPermit};
+use crate::segment::open_files::{self, OpenSegmentPermit};
 use protocol::ids::{Offset, TimestampMs};
 use ring::file::File;
 use ring::{DiskCallKind, MountedFileSystem};
@@ -53,7 +53,7 @@ pub(crate) struct UnnamedFiles {
     snapshot: File,
     /// `None` if the disk had no blocks to spare.
     pub(crate) reservation: Option<Arc<Reservation>>,
-    _permit: PreparedSegmentPermit,
+    _permit: OpenSegmentPermit,
 }
 
 impl Log {

@@ -23,7 +23,7 @@ use crate::producers::snapshot;
 use crate::segment::active::ActiveSegment;
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
-use crate::segment::open_files::UnflushedSegmentPermit;
+use crate::segment::open_files::OpenSegmentPermit;
 use crate::segment::sealed::SegmentFileSizes;
 use crate::segment::{file_name, open_files};
 use protocol::ids::{Offset, Position, TimestampMs};
@@ -62,7 +62,7 @@ pub(crate) struct PlannedSegmentRoll {
     old_file: ring::file::File,
     /// Held by the old segment until it is flushed. `None`: the old segment is synced before the
     /// new one is created.
-    pub(crate) place: Option<UnflushedSegmentPermit>,
+    pub(crate) place: Option<OpenSegmentPermit>,
     /// A snapshot of all producer states before the new segment, if the log has none at this
     /// offset.
     pub(crate) snapshot: Option<Vec<u8>>,

@@ -69,7 +69,7 @@ impl Steps {
         mut write: FileWrite,
         caller: Caller,
     ) -> LogWriteResult {
-        let mut written = LogWriteResult::nothing();
+        let mut written = LogWriteResult::of(Ok(()));
         written.outcome = self.before_batches(&mut write, caller, &mut written).await;
         if written.outcome.is_ok() && !write.pieces.is_empty() {
             written.outcome = caller.write(&mut write, self.priority).await;

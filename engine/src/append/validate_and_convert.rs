@@ -51,12 +51,6 @@ enum UnvalidatedRecords {
     Batch(QueuedAppend),
 }
 
-/// The result of [`validate_if_small`].
-pub(crate) enum Validation {
-    Done,
-    TakesLong,
-}
-
 impl UnvalidatedAppend {
     /// Converts a small record set at once.
     #[cold]
@@ -73,12 +67,34 @@ impl UnvalidatedAppend {
         }
     }
 
-    /// For a batch whose validation takes long.
-    #[cold]
-    pub(crate) fn of_batch(queued: QueuedAppend, config: &Arc<LogConfig>) -> AppendCheckOutcome {
-        Self::deferred(UnvalidatedRecords::Batch(queued), config)
+    /// Decides whether a batch needs this step, and takes it at once for a small one.
+    #[inline]
+    pub(crate) fn of_batch(
+        mut queued: QueuedAppend,
+        config: &Arc<LogConfig>,
+        now: Option<TimestampMs>,
+    ) -> Result<AppendCheckOutcome, AppendError> {
+        let stored = stored_otherwise(&queued, config);
+        let needs_times =
+            queued.origin.is_client() && config.timestamp_type == MessageTimestampType::CreateTime;
+        if stored.is_none() && !needs_times && !needs_valid_records(&queued, config) {
+            queued.require_segment(config)?;
+            return Ok(AppendCheckOutcome::Ready(queued));
+        }
+        let small = match (stored, queued.first().header.attributes.compression()) {
+            (Some(_), _) => COMPRESSED_INLINE_BYTES_MAX,
+            (None, Ok(Compression::Gzip)) => GUNZIPPED_INLINE_BYTES_MAX,
+            (None, _) => INSPECTED_INLINE_BYTES_MAX,
+        };
+        let input = queued.bytes.len();
+        let validate = |bytes_max| validate(&mut queued, stored, config, bytes_max, now);
+        match if_small(input, small, bytes_max(stored, config), validate) {
+            Some(validated) => validated.map(|()| AppendCheckOutcome::Ready(queued)),
+            None => Ok(Self::deferred(UnvalidatedRecords::Batch(queued), config)),
+        }
     }
 
+    #[cold]
     fn deferred(work: UnvalidatedRecords, config: &Arc<LogConfig>) -> AppendCheckOutcome {
         let config = config.clone();
         AppendCheckOutcome::Unprepared(Box::new(Self { work, config }))
@@ -98,31 +114,6 @@ impl UnvalidatedAppend {
                 Ok(queued)
             }
         }
-    }
-}
-
-/// Decides whether a batch needs this step, and takes it at once for a small one.
-pub(crate) fn validate_if_small(
-    queued: &mut QueuedAppend,
-    config: &LogConfig,
-    now: Option<TimestampMs>,
-) -> Result<Validation, AppendError> {
-    let stored = stored_otherwise(queued, config);
-    let needs_times =
-        queued.origin.is_client() && config.timestamp_type == MessageTimestampType::CreateTime;
-    if stored.is_none() && !needs_times && !needs_valid_records(queued, config) {
-        return queued.require_segment(config).map(|()| Validation::Done);
-    }
-    let small = match (stored, queued.first().header.attributes.compression()) {
-        (Some(_), _) => COMPRESSED_INLINE_BYTES_MAX,
-        (None, Ok(Compression::Gzip)) => GUNZIPPED_INLINE_BYTES_MAX,
-        (None, _) => INSPECTED_INLINE_BYTES_MAX,
-    };
-    let input = queued.bytes.len();
-    let validate = |bytes_max| validate(queued, stored, config, bytes_max, now);
-    match if_small(input, small, bytes_max(stored, config), validate) {
-        Some(validated) => validated.map(|()| Validation::Done),
-        None => Ok(Validation::TakesLong),
     }
 }
 

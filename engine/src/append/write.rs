@@ -286,7 +286,7 @@ impl Future for RunningLogWrite {
             ring::spawn(step.run(write.file().clone()));
         }
         let Err(error) = written else {
-            return Poll::Ready(LogWriteResult::nothing());
+            return Poll::Ready(LogWriteResult::of(Ok(())));
         };
         let file = write.file().clone();
         self.0 = Running::Steps(Box::pin(async move {
@@ -298,18 +298,11 @@ impl Future for RunningLogWrite {
 }
 
 impl LogWriteResult {
-    fn of(outcome: Result<(), LogWriteFailure>) -> Self {
-        Self {
-            outcome,
-            ..Self::nothing()
-        }
-    }
-
-    pub(super) fn nothing() -> Self {
+    pub(super) fn of(outcome: Result<(), LogWriteFailure>) -> Self {
         Self {
             epochs_stored: false,
             rolled: None,
-            outcome: Ok(()),
+            outcome,
             entries: None,
             found: None,
             attached: None,

@@ -68,7 +68,6 @@ pub struct LogCompactionRun {
     limits: CompactionResources,
     now: TimestampMs,
     work: Option<CompactionRewritePhaseState>,
-    scratch: Vec<u8>,
     cleaned: CompactionStats,
 }
 
@@ -149,7 +148,6 @@ impl Log {
             limits,
             now,
             work: None,
-            scratch: Vec::new(),
             cleaned: CompactionStats::default(),
         })
     }
@@ -228,7 +226,7 @@ impl LogCompactionRun {
         Ok(aborted)
     }
 
-    fn read_keys(&mut self, aborted: &LogAbortedTransactions) -> io::Result<KeyOffsetMap> {
+    fn read_keys(&self, aborted: &LogAbortedTransactions) -> io::Result<KeyOffsetMap> {
         let mut keys = KeyOffsetMap::new(self.limits.key_map_bytes, self.limits.load_factor);
         let mut transactions = CleanerTransactionTracker::default();
         let (first_dirty, end) = (self.cleanable.first_dirty, self.cleanable.first_uncleanable);
@@ -239,7 +237,7 @@ impl LogCompactionRun {
         if let Some(segment) = dirty.first() {
             transactions.expect(aborted.within(segment.base_offset, first_dirty, end));
         }
-        let mut scratch = std::mem::take(&mut self.scratch);
+        let mut scratch = Vec::new();
         for (at, segment) in dirty.iter().enumerate() {
             let next = dirty.get(at + 1).map_or(end, |s| s.base_offset);
             let from = segment.floor_position_blocking(first_dirty)?;
@@ -260,7 +258,6 @@ impl LogCompactionRun {
             }
             keys.mark_processed_to(Offset(next.0 - 1));
         }
-        self.scratch = scratch;
         Ok(keys)
     }
 
@@ -300,7 +297,7 @@ impl LogCompactionRun {
             self.limits.io_buffer_bytes / 2,
         )?);
         let mut stay_aborted = Vec::new();
-        let mut scratch = std::mem::take(&mut self.scratch);
+        let mut scratch = Vec::new();
         let (rules, transactions) = (&work.rules, &mut work.transactions);
         for (at, segment) in group.iter().enumerate() {
             let base = segment.base_offset;
@@ -345,7 +342,6 @@ impl LogCompactionRun {
             self.throttle(kept_bytes)?;
             self.cleaned.read_bytes += u64::from(segment.end.0);
         }
-        self.scratch = scratch;
         let last = group.last().expect("a group has segments");
         let modified = last.open_blocking(SegmentFileKind::Log, |path| {
             disk::metadata(path)?.modified()

@@ -5,6 +5,7 @@
 //! offset and the position where the batch begins. An entry of the time index has the largest
 //! timestamp so far, and the last offset of the first batch with that timestamp.
 
+use bytes::Buf;
 use protocol::ids::{Offset, Position, TimestampMs};
 
 /// The largest offset an index can hold, relative to its base.
@@ -45,10 +46,10 @@ pub(crate) struct TimeIndexEntry {
 impl IndexEntry for OffsetIndexEntry {
     const BYTES: usize = 8;
 
-    fn decode(bytes: &[u8]) -> Self {
+    fn decode(mut bytes: &[u8]) -> Self {
         Self {
-            relative_offset: u32_at(bytes, 0),
-            position: Position(u32_at(bytes, 4)),
+            relative_offset: bytes.get_u32(),
+            position: Position(bytes.get_u32()),
         }
     }
 
@@ -69,11 +70,10 @@ impl IndexEntry for OffsetIndexEntry {
 impl IndexEntry for TimeIndexEntry {
     const BYTES: usize = 12;
 
-    fn decode(bytes: &[u8]) -> Self {
-        let timestamp = i64::from_be_bytes(bytes[..8].try_into().expect("eight bytes"));
+    fn decode(mut bytes: &[u8]) -> Self {
         Self {
-            timestamp: TimestampMs(timestamp),
-            relative_offset: u32_at(bytes, 8),
+            timestamp: TimestampMs(bytes.get_i64()),
+            relative_offset: bytes.get_u32(),
         }
     }
 
@@ -89,10 +89,6 @@ impl IndexEntry for TimeIndexEntry {
     fn relative_offset(&self) -> u32 {
         self.relative_offset
     }
-}
-
-fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_be_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
 }
 
 /// The offset relative to the segment's base; `None` if it is out of range.
@@ -141,19 +137,11 @@ pub(crate) fn nth<E: IndexEntry>(entries: &[u8], at: usize) -> E {
 
 /// Whether the bytes are a valid index: complete entries in order, with offsets relative to a base.
 pub(crate) fn is_valid<E: IndexEntry>(bytes: &[u8]) -> bool {
-    let entries = bytes.chunks_exact(E::BYTES);
-    if !entries.remainder().is_empty() {
-        return false;
-    }
-    let mut before: Option<E> = None;
-    for entry in entries.map(E::decode) {
-        let follows = before.is_none_or(|before| entry.may_follow(&before));
-        if !follows || i64::from(entry.relative_offset()) > RELATIVE_OFFSET_MAX {
-            return false;
-        }
-        before = Some(entry);
-    }
-    true
+    let entries = || bytes.chunks_exact(E::BYTES).map(E::decode);
+    let is_in_range = |last: E| i64::from(last.relative_offset()) <= RELATIVE_OFFSET_MAX;
+    bytes.len().is_multiple_of(E::BYTES)
+        && entries().is_sorted_by(|before, entry| entry.may_follow(before))
+        && entries().next_back().is_none_or(is_in_range)
 }
 
 /// The start of a look-up, with the range that the index gives for the last offset of the batch

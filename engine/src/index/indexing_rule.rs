@@ -69,16 +69,11 @@ impl SegmentIndexer {
         self.interval_bytes
     }
 
-    /// Whether the next batch gets an offset entry.
-    fn is_entry_due(&self) -> bool {
-        self.bytes_since_entry > self.interval_bytes
-    }
-
     /// Adds a batch and returns its index entries. Its offsets must be in the segment's range.
     pub(crate) fn add_batch(&mut self, batch: &BatchToIndex) -> BatchIndexEntries {
         self.add_timestamp(batch.max_timestamp, batch.last_offset);
         let mut entries = BatchIndexEntries::default();
-        if self.is_entry_due() {
+        if self.bytes_since_entry > self.interval_bytes {
             entries.offset = Some(OffsetIndexEntry {
                 relative_offset: self.relative(batch.last_offset),
                 position: batch.position,

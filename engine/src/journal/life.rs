@@ -1,7 +1,7 @@
 //! The life of a log directory's journal of one kind. It is created when it is first needed, and stays until the node stops.
 //! If it cannot be used safely, its segments are completed and it is removed; another one follows after a minute.
 //!
-//! One thread does that, and runs the passes that write. The writer has a second thread, and the passes that sync a third.
+//! One thread creates and removes it, and runs the passes that write. The writer has a second thread, and the passes that sync a third.
 
 use super::marks::Marks;
 use super::passes::Pace;

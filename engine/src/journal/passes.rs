@@ -3,7 +3,7 @@
 //! Every journal has passes that write the pending batches to their segments. A synced journal also has passes that sync the
 //! segments. When a pass has made the segments as durable as the journal, the space of the records from before its start is free.
 //!
-//! While writes go on, a pass is spread over a time or over a part of the journal, whichever is over first, and the next one
+//! While writes go on, a pass proceeds slowly: it ends after a set time or a set growth of the journal, and the next one
 //! follows at once. So the disk's work is even, and no write waits for a pass.
 
 use super::attachment::Attachment;

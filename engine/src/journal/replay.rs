@@ -2,8 +2,8 @@
 //!
 //! Blocking, and before any log of the directory is opened; the usual recovery follows. It can be repeated from any
 //! step: segments are completed, losses are reported, and then the markers, the mark in `meta.properties` and the
-//! journals are removed. A journal with batches that no segment has got is kept, and the mark only changes to that of a
-//! directory without journals until all directories of the node are replayed.
+//! journals are removed. A journal with batches that no segment has got is kept. While another directory of the node may need
+//! a replay, the mark is not removed, but becomes [`JournalMark::Elsewhere`].
 
 pub(crate) mod contents;
 mod found;
@@ -419,7 +419,7 @@ impl Loss {
     }
 }
 
-/// Leaves it to `lost_end` whether a log may continue, which had at least `reached` an offset.
+/// Notes that a log has lost its end, which was at `reached` or later. `lost_end` decides whether it may continue.
 fn note_loss(
     directory: &Path,
     (log, reached): (&Path, Offset),

@@ -314,11 +314,6 @@ impl Log {
         Ok(())
     }
 
-    /// Sets the end of the compacted part, as of the start of the copy.
-    pub fn copy_cleaned_to(&mut self, offset: Option<Offset>) {
-        self.set_cleaned_to(offset);
-    }
-
     /// Makes all of a log durable.
     ///
     /// # Panics

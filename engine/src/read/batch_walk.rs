@@ -85,17 +85,6 @@ pub(crate) struct BatchHeaderWalk {
     end: Position,
 }
 
-/// The next step of a walk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BatchHeaderWalkStep {
-    /// The batch that was searched.
-    Batch(BatchLocation),
-    /// No batch was found.
-    End,
-    /// Needs this many bytes from a position in the file.
-    Want(Position, usize),
-}
-
 impl BatchHeaderWalk {
     /// A walk from the beginning of a batch to `end`, which is the end of a batch.
     pub(crate) fn new(from: Position, end: Position) -> Self {
@@ -110,21 +99,18 @@ impl BatchHeaderWalk {
         }
     }
 
-    pub(crate) fn begin(&self) -> BatchHeaderWalkStep {
-        if self.next >= self.end {
-            return BatchHeaderWalkStep::End;
-        }
-        let left = (self.end - self.next) as usize;
-        BatchHeaderWalkStep::Want(self.next, left.min(BLOCK_BYTES))
+    /// The position and size of the block that it needs next; `None` at its end.
+    pub(crate) fn next_block(&self) -> Option<(u64, usize)> {
+        let bytes = || BLOCK_BYTES.min((self.end - self.next) as usize);
+        (self.next < self.end).then(|| (self.next.0.into(), bytes()))
     }
 
-    /// Processes `block`, which the last step requested, up to the first batch that `wanted`
-    /// accepts.
+    /// Processes that block up to the first batch that `wanted` accepts.
     pub(crate) fn scan_block(
         &mut self,
         block: &[u8],
         mut wanted: impl FnMut(&BatchLocation) -> bool,
-    ) -> io::Result<BatchHeaderWalkStep> {
+    ) -> io::Result<Option<BatchLocation>> {
         let block_at = self.next;
         let block_end = block_at + block.len() as u32;
         while self.next < self.end {
@@ -134,9 +120,7 @@ impl BatchHeaderWalk {
             };
             let batch = match BatchLocation::parse(header, self.next) {
                 Ok(batch) => batch,
-                Err(BatchError::Truncated { .. }) if self.next > block_at => {
-                    return Ok(self.begin());
-                }
+                Err(BatchError::Truncated { .. }) if self.next > block_at => break,
                 Err(error) => return Err(damaged(self.next, &error)),
             };
             // The CRC does not cover base offsets.
@@ -148,11 +132,11 @@ impl BatchHeaderWalk {
                 return Err(damaged(self.next, &what));
             }
             if wanted(&batch) {
-                return Ok(BatchHeaderWalkStep::Batch(batch));
+                return Ok(Some(batch));
             }
             self.next = batch.end();
         }
-        Ok(BatchHeaderWalkStep::End)
+        Ok(None)
     }
 }
 
@@ -168,16 +152,12 @@ pub(crate) fn find_blocking(
     mut wanted: impl FnMut(&BatchLocation) -> bool,
 ) -> io::Result<Option<BatchLocation>> {
     let mut block = [0; BLOCK_BYTES];
-    let mut step = walk.begin();
-    loop {
-        match step {
-            BatchHeaderWalkStep::Batch(batch) => return Ok(Some(batch)),
-            BatchHeaderWalkStep::End => return Ok(None),
-            BatchHeaderWalkStep::Want(position, bytes) => {
-                disk::read_exact_at(&file, &mut block[..bytes], u64::from(position.0))?;
-                let looked = walk.scan_block(&block[..bytes], &mut wanted);
-                step = looked.map_err(|what| disk::invalid(&file, what))?;
-            }
+    while let Some((position, bytes)) = walk.next_block() {
+        disk::read_exact_at(&file, &mut block[..bytes], position)?;
+        let found = walk.scan_block(&block[..bytes], &mut wanted);
+        if let Some(batch) = found.map_err(|what| disk::invalid(&file, what))? {
+            return Ok(Some(batch));
         }
     }
+    Ok(None)
 }

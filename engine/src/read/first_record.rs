@@ -16,21 +16,26 @@ pub(crate) fn first_in_batch(
     batch: &BatchLocation,
     log_start: Offset,
     target: TimestampMs,
-) -> Result<Option<(TimestampMs, Offset)>, String> {
-    if batch.header.is_none() {
-        return message_since(bytes, log_start, target).map_err(|error| error.to_string());
-    }
-    let view = BatchView::first_of(bytes).map_err(|error| error.to_string())?;
-    match record_rules::first_since(&view, log_start, target) {
-        Ok(found) => Ok(found),
-        Err(_) if batch.max_timestamp < target => Ok(None),
-        // The disk has returned what a producer sent, so the header is all that is known.
-        Err(_) if view.computed_crc() == view.header.crc => Ok(Some((
-            batch.max_timestamp,
-            view.header.base_offset.max(log_start),
-        ))),
-        Err(error) => Err(error.to_string()),
-    }
+) -> Result<Option<TimestampAndOffset>, String> {
+    let found = if batch.header.is_none() {
+        message_since(bytes, log_start, target).map_err(|error| error.to_string())?
+    } else {
+        let view = BatchView::first_of(bytes).map_err(|error| error.to_string())?;
+        match record_rules::first_since(&view, log_start, target) {
+            Ok(found) => found,
+            Err(_) if batch.max_timestamp < target => None,
+            // The disk has returned what a producer sent, so the header is all that is known.
+            Err(_) if view.computed_crc() == view.header.crc => {
+                Some((batch.max_timestamp, view.header.base_offset.max(log_start)))
+            }
+            Err(error) => return Err(error.to_string()),
+        }
+    };
+    Ok(found.map(|(timestamp, offset)| TimestampAndOffset {
+        timestamp,
+        offset,
+        leader_epoch: batch.leader_epoch,
+    }))
 }
 
 /// The same for a batch in a file.
@@ -39,7 +44,7 @@ pub(super) fn record_since(
     batch: &BatchLocation,
     log_start: Offset,
     target: TimestampMs,
-) -> io::Result<Option<(TimestampMs, Offset)>> {
+) -> io::Result<Option<TimestampAndOffset>> {
     let mut bytes = vec![0; batch.bytes as usize];
     disk::read_exact_at(file, &mut bytes, u64::from(batch.position.0))?;
     first_in_batch(&bytes, batch, log_start, target).map_err(|why| disk::invalid(file, why))
@@ -54,13 +59,8 @@ pub(super) fn first_in_memory(
     while !bytes.is_empty() {
         let batch = BatchLocation::parse(bytes, Position::ZERO).map_err(|it| it.to_string())?;
         let (first, rest) = bytes.split_at(batch.bytes as usize);
-        if let Some((timestamp, offset)) = first_in_batch(first, &batch, log_start, target)? {
-            let leader_epoch = batch.leader_epoch;
-            return Ok(Some(TimestampAndOffset {
-                timestamp,
-                offset,
-                leader_epoch,
-            }));
+        if let Some(found) = first_in_batch(first, &batch, log_start, target)? {
+            return Ok(Some(found));
         }
         bytes = rest;
     }

@@ -195,13 +195,11 @@ impl TimestampSearch {
                 skipped = Some(segment);
                 continue;
             }
-            let before = self.first_in_skipped(skipped.take(), target)?;
-            let found = match before {
-                None => self.first_in(segment, target)?,
-                before => before,
-            };
-            if found.is_some() {
-                return Ok(found);
+            if let Some(found) = self.first_in_skipped(skipped.take(), target)? {
+                return Ok(Some(found));
+            }
+            if let Some(found) = self.first_in(segment, target)? {
+                return Ok(Some(found));
             }
         }
         let before = self.first_in_skipped(skipped, target)?;
@@ -279,13 +277,8 @@ impl TimestampSearch {
         };
         let mut walk = BatchHeaderWalk::new(indexed.min(unindexed), end);
         while let Some(batch) = find_blocking(file, walk, wanted)? {
-            if let Some((timestamp, offset)) = record_since(file, &batch, self.log_start, target)? {
-                let leader_epoch = batch.leader_epoch;
-                return Ok(Some(TimestampAndOffset {
-                    timestamp,
-                    offset,
-                    leader_epoch,
-                }));
+            if let Some(found) = record_since(file, &batch, self.log_start, target)? {
+                return Ok(Some(found));
             }
             walk = walk.after(&batch);
         }

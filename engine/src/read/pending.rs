@@ -4,7 +4,7 @@
 //! stalls or is full, it ends before them instead, so that its reader does not wait for a write.
 
 use super::tail::TailSlice;
-use super::{LogReadRange, PendingLogRead, REACH_MAX, wanted_bytes};
+use super::{LogReadRange, PendingLogRead, wanted_bytes};
 use crate::journal::attachment::Batches;
 use crate::log::Log;
 use crate::segment::active::SegmentSearchStart;
@@ -51,9 +51,7 @@ impl PendingLogRead {
             return write().await;
         }
         let may_reach_end = match self.active.start {
-            SegmentSearchStart::At(floor) => {
-                floor.position + self.from.bytes_max.min(REACH_MAX) >= end
-            }
+            SegmentSearchStart::At(floor) => self.from.reach(floor.position) >= end,
             SegmentSearchStart::InFile => true,
         };
         let is_written = may_reach_end

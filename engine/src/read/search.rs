@@ -4,12 +4,11 @@
 use super::SegmentReadView;
 use crate::disk;
 use crate::index::entry::IndexedPositionWithOffsetBounds;
-use crate::read::batch_walk::{BLOCK_BYTES, BatchHeaderWalk, BatchHeaderWalkStep, BatchLocation};
+use crate::read::batch_walk::{BLOCK_BYTES, BatchHeaderWalk, BatchLocation};
 use protocol::batch::BATCH_OVERHEAD;
 use protocol::ids::Offset;
 use ring::buffer::PooledBuffer;
 use ring::file::File;
-use std::cell::Cell;
 use std::io;
 
 /// The result of a search that started at an index entry.
@@ -26,12 +25,12 @@ pub(super) async fn find_from(
     view: &SegmentReadView,
     offset: Offset,
 ) -> io::Result<BatchSearchResult> {
-    let first = Cell::new(None);
+    let mut first = None;
     let is_confirmed_by =
         |batch: &BatchLocation| floor.is_confirmed_by(batch.last_offset, view.base);
     let is_wanted = |batch: &BatchLocation| {
-        if first.get().is_none() {
-            first.set(Some(*batch));
+        if first.is_none() {
+            first = Some(*batch);
             return !is_confirmed_by(batch) || batch.last_offset >= offset;
         }
         batch.last_offset >= offset
@@ -41,7 +40,7 @@ pub(super) async fn find_from(
     let is_damaged = found
         .as_ref()
         .is_err_and(|error| error.kind() == io::ErrorKind::InvalidData);
-    let is_other = match first.get() {
+    let is_other = match first {
         None => is_damaged || found.is_ok(),
         // Arbitrary data often looks like a message of an old format, but rarely two messages in a
         // row.
@@ -57,20 +56,20 @@ pub(super) async fn find_from(
 pub(super) async fn find(
     file: &File,
     mut walk: BatchHeaderWalk,
-    wanted: impl Fn(&BatchLocation) -> bool,
+    mut wanted: impl FnMut(&BatchLocation) -> bool,
 ) -> io::Result<Option<BatchLocation>> {
-    let mut step = walk.begin();
     loop {
-        step = match find_cached(file, &mut walk, step, &wanted)? {
-            BatchHeaderWalkStep::Batch(batch) => return Ok(Some(batch)),
-            BatchHeaderWalkStep::End => return Ok(None),
-            BatchHeaderWalkStep::Want(position, bytes) => {
-                let buffer = PooledBuffer::with_capacity(bytes);
-                let position = u64::from(position.0);
-                let block = disk::read_async(file, buffer, bytes, position).await?;
-                walk.scan_block(&block, &wanted)
-                    .map_err(|what| disk::invalid(file, what))?
-            }
+        if let Some(batch) = find_cached(file, &mut walk, &mut wanted)? {
+            return Ok(Some(batch));
+        }
+        let Some((position, bytes)) = walk.next_block() else {
+            return Ok(None);
+        };
+        let buffer = PooledBuffer::with_capacity(bytes);
+        let block = disk::read_async(file, buffer, bytes, position).await?;
+        let found = walk.scan_block(&block, &mut wanted);
+        if let Some(batch) = found.map_err(|what| disk::invalid(file, what))? {
+            return Ok(Some(batch));
         }
     }
 }
@@ -79,19 +78,17 @@ pub(super) async fn find(
 fn find_cached(
     file: &File,
     walk: &mut BatchHeaderWalk,
-    mut step: BatchHeaderWalkStep,
-    wanted: impl Fn(&BatchLocation) -> bool,
-) -> io::Result<BatchHeaderWalkStep> {
+    mut wanted: impl FnMut(&BatchLocation) -> bool,
+) -> io::Result<Option<BatchLocation>> {
     let mut block = [0; BLOCK_BYTES];
-    while let BatchHeaderWalkStep::Want(position, bytes) = step {
-        let read = disk::try_read_at(file, &mut block[..bytes], u64::from(position.0))?;
-        match read {
-            Some(read) if read >= bytes.min(BATCH_OVERHEAD) => {
-                let looked = walk.scan_block(&block[..read], &wanted);
-                step = looked.map_err(|what| disk::invalid(file, what))?;
-            }
-            _ => return Ok(step),
+    while let Some((position, bytes)) = walk.next_block()
+        && let Some(read) = disk::try_read_at(file, &mut block[..bytes], position)?
+        && read >= bytes.min(BATCH_OVERHEAD)
+    {
+        let found = walk.scan_block(&block[..read], &mut wanted);
+        if let Some(batch) = found.map_err(|what| disk::invalid(file, what))? {
+            return Ok(Some(batch));
         }
     }
-    Ok(step)
+    Ok(None)
 }

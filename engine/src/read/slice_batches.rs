@@ -5,7 +5,6 @@ use super::log_slice::LogSlice;
 use super::search::find;
 use protocol::batch::BatchHeader;
 use protocol::ids::{Offset, Position};
-use std::cell::RefCell;
 use std::io;
 use std::ops::{ControlFlow, Range};
 
@@ -42,9 +41,9 @@ impl LogSlice {
     /// Passes each batch to `visit` until that breaks.
     pub async fn visit_batches(
         &self,
-        visit: impl FnMut(SliceBatch) -> ControlFlow<()>,
+        mut visit: impl FnMut(SliceBatch) -> ControlFlow<()>,
     ) -> io::Result<()> {
-        let (start, visit) = (Position(self.position as u32), RefCell::new(visit));
+        let start = Position(self.position as u32);
         let is_last = |found: &BatchLocation| {
             let end = found.end() - start;
             let batch = SliceBatch {
@@ -52,7 +51,7 @@ impl LogSlice {
                 last_offset: found.last_offset,
                 header: found.header,
             };
-            end > self.len || visit.borrow_mut()(batch).is_break() || end == self.len
+            end > self.len || visit(batch).is_break() || end == self.len
         };
         let walk = BatchHeaderWalk::new(start, start + self.available_bytes);
         find(&self.file, walk, is_last).await.map(drop)

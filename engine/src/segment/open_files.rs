@@ -42,17 +42,22 @@ pub(crate) struct OpenSegmentCache {
     prepared: AtomicUsize,
 }
 
-/// Permission to keep one unflushed sealed segment open; released on drop.
+/// Permission to keep the files of one unflushed or prepared segment open; released on drop.
 #[derive(Debug)]
-pub(crate) struct UnflushedSegmentPermit(&'static OpenSegmentCache);
+pub(crate) struct OpenSegmentPermit(&'static AtomicUsize);
 
-/// Permission to keep the files of one prepared segment open; released on drop.
-#[derive(Debug)]
-pub(crate) struct PreparedSegmentPermit(&'static OpenSegmentCache);
+impl OpenSegmentPermit {
+    /// Adds one to `count`, unless that has reached `max`.
+    fn take(count: &'static AtomicUsize, max: usize) -> Option<Self> {
+        let add = |taken| (taken < max).then_some(taken + 1);
+        let added = count.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        added.is_ok().then(|| Self(count))
+    }
+}
 
-impl Drop for PreparedSegmentPermit {
+impl Drop for OpenSegmentPermit {
     fn drop(&mut self) {
-        self.0.prepared.fetch_sub(1, Ordering::Relaxed);
+        self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -94,21 +99,20 @@ impl OpenSegmentCache {
     }
 
     /// Reserves a slot for a segment that is about to be sealed; `None` if all are in use.
-    pub(crate) fn reserve_unflushed(&'static self) -> Option<UnflushedSegmentPermit> {
+    pub(crate) fn reserve_unflushed(&'static self) -> Option<OpenSegmentPermit> {
         #[cfg(test)]
         if crate::disk::fault::is_unflushed_full() {
             return None;
         }
         let max = self.unflushed_max.load(Ordering::Relaxed);
-        count_below(&self.unflushed, max).then(|| UnflushedSegmentPermit(self))
+        OpenSegmentPermit::take(&self.unflushed, max)
     }
 
     /// The same for a segment that is about to be prepared.
-    pub(crate) fn reserve_prepared(&'static self) -> Option<PreparedSegmentPermit> {
+    pub(crate) fn reserve_prepared(&'static self) -> Option<OpenSegmentPermit> {
         let open_max =
             self.max.load(Ordering::Relaxed) + self.unflushed_max.load(Ordering::Relaxed);
-        count_below(&self.prepared, open_max / OPEN_PER_PREPARED)
-            .then(|| PreparedSegmentPermit(self))
+        OpenSegmentPermit::take(&self.prepared, open_max / OPEN_PER_PREPARED)
     }
 
     /// Registers an opened segment, and closes others if there are too many.
@@ -130,16 +134,12 @@ impl OpenSegmentCache {
     ) -> io::Result<T> {
         match open() {
             Err(error) if out_of_descriptors(&error) => {
-                self.free_descriptors();
+                let half = self.lock().len() / 2;
+                self.close_beyond(half);
                 open()
             }
             opened => opened,
         }
-    }
-
-    fn free_descriptors(&self) {
-        let half = self.lock().len() / 2;
-        self.close_beyond(half);
     }
 
     fn close_beyond(&self, max: usize) {
@@ -171,24 +171,10 @@ impl OpenSegmentCache {
     }
 }
 
-/// Adds one, unless the count has reached `max`.
-fn count_below(count: &AtomicUsize, max: usize) -> bool {
-    let add = |taken| (taken < max).then_some(taken + 1);
-    count
-        .try_update(Ordering::Relaxed, Ordering::Relaxed, add)
-        .is_ok()
-}
-
 fn out_of_descriptors(error: &io::Error) -> bool {
     use rustix::io::Errno;
     crate::disk::error::errno(error)
         .is_some_and(|errno| [Errno::MFILE, Errno::NFILE].contains(&errno))
-}
-
-impl Drop for UnflushedSegmentPermit {
-    fn drop(&mut self) {
-        self.0.unflushed.fetch_sub(1, Ordering::Relaxed);
-    }
 }
 
 #[cfg(test)]

@@ -189,19 +189,10 @@ pub(crate) fn mark_tiered_deleted(
 ) -> io::Result<Vec<PathBuf>> {
     let number = free_number(directory, segment.base_offset, &SEGMENT_FILES)?;
     segment.file_state.begin_rename(number);
-    let mut renamed = rename_all(
-        directory,
-        segment.base_offset,
-        &[SegmentFileKind::Log],
-        number,
-    )?;
+    let rename = |kinds: &[_]| rename_all(directory, segment.base_offset, kinds, number);
+    let mut renamed = rename(&[SegmentFileKind::Log])?;
     atomic_file::sync_directory(directory)?;
-    renamed.extend(rename_all(
-        directory,
-        segment.base_offset,
-        &SEGMENT_FILES,
-        number,
-    )?);
+    renamed.extend(rename(&SEGMENT_FILES)?);
     segment.file_state.finish_rename();
     Ok(renamed)
 }
@@ -224,18 +215,11 @@ fn free_number(
     base_offset: Offset,
     kinds: &[SegmentFileKind],
 ) -> io::Result<u32> {
-    let waits = |number, kind| {
-        disk::exists(&path_at_stage(
-            directory,
-            base_offset,
-            kind,
-            Deleted(number),
-        ))
-    };
+    let path = |kind, number| path_at_stage(directory, base_offset, kind, Deleted(number));
     let mut number = 0;
     'taken: loop {
         for kind in kinds {
-            if waits(number, *kind)? {
+            if disk::exists(&path(*kind, number))? {
                 number += 1;
                 continue 'taken;
             }

@@ -15,7 +15,7 @@ use crate::index::mapped::{MappedIndex, MappedIndexEntries};
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
 use crate::segment::file_state::SegmentRenameTracker;
-use crate::segment::open_files::{OpenSegmentCache, UnflushedSegmentPermit};
+use crate::segment::open_files::{OpenSegmentCache, OpenSegmentPermit};
 use crate::segment::record_times::RecordTimes;
 use crate::segment::{file_name, open_files};
 use protocol::ids::{Offset, Position, TimestampMs};
@@ -48,7 +48,7 @@ pub(crate) struct SealedSegment {
     /// Its batches and indexes are synced. Not set for segments sealed by an earlier process.
     durable: AtomicBool,
     /// Set while the segment is not durable and must keep the file that it was written through.
-    unflushed: Mutex<Option<UnflushedSegmentPermit>>,
+    unflushed: Mutex<Option<OpenSegmentPermit>>,
     /// Its unused blocks count until its flush has freed them.
     reservation: Mutex<Option<Arc<Reservation>>>,
     offset_index: MappedIndex,
@@ -101,7 +101,7 @@ impl SealedSegment {
 
     /// Keeps the file that the segment was written through open until it is durable. A new
     /// descriptor might miss the error of a failed background write.
-    pub(crate) fn with_file(self, file: File, place: UnflushedSegmentPermit) -> Self {
+    pub(crate) fn with_file(self, file: File, place: OpenSegmentPermit) -> Self {
         *self.slot() = Some(file);
         *self.unflushed.lock().expect("lock poisoned") = Some(place);
         self

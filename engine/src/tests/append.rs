@@ -473,9 +473,9 @@ fn a_full_queue_refuses_appends() {
         log.enqueue(of_client(one.clone())),
         Err(AppendError::QueueFull)
     );
-    assert_eq!(log.queued_bytes(), one.len());
+    assert_eq!(log.queue.bytes(), one.len());
     let write = log.start_write(NOW).unwrap();
-    assert_eq!(log.queued_bytes(), 0);
+    assert_eq!(log.queue.bytes(), 0);
     assert_eq!(
         log.enqueue(of_client(one)),
         Ok(()),

@@ -239,7 +239,7 @@ fn producer_states_survive_restarts() {
             drop(log);
         }
         let mut log = dir.open(shutdown);
-        assert_eq!(log.producer_count(), 1);
+        assert_eq!(log.active_producers().len(), 1);
         assert!(
             append(&mut log, idempotent(7, 0, 118, 2))
                 .unwrap()
@@ -325,9 +325,9 @@ fn idle_producers_expire() {
     let mut log = dir.open(Shutdown::Closed);
     append(&mut log, idempotent(7, 0, 0, 1)).unwrap();
     log.expire_producers(NOW + 999);
-    assert_eq!(log.producer_count(), 1);
+    assert_eq!(log.active_producers().len(), 1);
     log.expire_producers(NOW + 1000);
-    assert_eq!(log.producer_count(), 0);
+    assert_eq!(log.active_producers().len(), 0);
     assert!(
         append(&mut log, idempotent(7, 0, 55, 1)).is_ok(),
         "an unknown producer may start anywhere"

@@ -84,7 +84,8 @@ fn a_log_can_restart_at_another_offset() {
             (Offset(start), Offset(start))
         );
         assert_eq!(dir.bases(), [start]);
-        assert_eq!((log.producer_count(), log.latest_epoch()), (0, None));
+        assert_eq!(log.active_producers().len(), 0);
+        assert_eq!(log.latest_epoch(), None);
         assert_eq!(
             append(&mut log, batch(2, 1)).unwrap().first_offset,
             Offset(start)
@@ -121,7 +122,7 @@ fn producer_states_are_truncated() {
         append(&mut log, idempotent(2, 0, at, 1)).unwrap();
     }
     let _ = log.truncate_to(Offset(50), NOW).unwrap();
-    assert_eq!(log.producer_count(), 1);
+    assert_eq!(log.active_producers().len(), 1);
     assert!(append(&mut log, idempotent(1, 0, 51, 1)).is_err());
     assert!(append(&mut log, idempotent(1, 0, 49, 1)).unwrap().duplicate);
     assert_eq!(

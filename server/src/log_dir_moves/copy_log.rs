@@ -103,7 +103,7 @@ fn note_cleaned_to(shard: &Shard, log_move: &LogDirMove) {
     if let Ok(cleaned_to) = log_move.partition.log().map(|log| log.cleaned_to())
         && let Some(mut copy) = log_move.take()
     {
-        copy.copy_cleaned_to(cleaned_to);
+        copy.set_cleaned_to(cleaned_to);
         log_move.put_back(shard, copy);
     }
 }

@@ -77,7 +77,8 @@ impl KraftMetadataLog {
         let bytes = batches.len() as u64;
         let append = self.to_append(batches);
         let log = self.log.get_mut().as_mut().expect("it is not closed yet");
-        log.append_durably_blocking(append, clock::now_ms())?;
+        log.append_now(append, clock::now_ms())?;
+        log.flush_blocking()?;
         self.snapshots.committed(bytes, clock::now_ms());
         Ok(())
     }
