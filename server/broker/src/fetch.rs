@@ -48,7 +48,8 @@ use crate::shard::lists::Lists;
 use crate::shard::services::PerShardService;
 use crate::shard::{Shard, ShardId};
 
-/// The row of Fetch in the table of APIs. It is here so that the handler is compiled with the data path.
+/// The row of Fetch in the table of APIs. It is here so that the handler is compiled with the data path. Because of
+/// `pass`, usual requests go to [`Fetches::begin`] instead of that handler.
 pub static API: ApiRow = ApiRow {
     handler: |shard, request| {
         let authorizer = RequestAuthorizer::new(&shard, &request);

@@ -26,22 +26,6 @@ pub enum Step<T, P> {
     End,
 }
 
-impl<T, P> Step<T, P> {
-    /// Gives each partition its result.
-    pub fn with_results<A>(
-        steps: impl Iterator<Item = Self>,
-        mut results: impl Iterator<Item = A>,
-    ) -> impl Iterator<Item = Step<T, (P, A)>> {
-        steps.map(move |step| match step {
-            Step::Topic(topic) => Step::Topic(topic),
-            Step::Partition(part) => {
-                Step::Partition((part, results.next().expect("one result for each partition")))
-            }
-            Step::End => Step::End,
-        })
-    }
-}
-
 /// Lets other tasks run after every [`STEPS_MAX`] steps.
 pub async fn yield_between_steps(step: usize) {
     if step % STEPS_MAX == STEPS_MAX - 1 {
@@ -110,7 +94,14 @@ impl<'a, T, P> PartitionWalker<'a, T, P> {
 
     /// The steps of [`Self::chunk`], each partition with its result.
     pub fn with_results<A>(self, results: Vec<A>) -> impl Iterator<Item = Step<T, (P, A)>> {
-        Step::with_results(self.take(STEPS_MAX), results.into_iter())
+        let mut results = results.into_iter();
+        self.take(STEPS_MAX).map(move |step| match step {
+            Step::Topic(topic) => Step::Topic(topic),
+            Step::Partition(part) => {
+                Step::Partition((part, results.next().expect("one result for each partition")))
+            }
+            Step::End => Step::End,
+        })
     }
 
     pub fn is_done(&self) -> bool {

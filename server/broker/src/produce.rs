@@ -6,10 +6,11 @@
 //! 2. Batches for another shard go there in its list of this turn. Those of this shard take the next step at once.
 //! 3. `shard_requests/append_records` rejects a partition that this node does not lead with `min.insync.replicas` in sync.
 //! 4. `partition/append_as_leader` checks the batches and queues them in the log.
-//! 5. `partition/log_writer` writes all queues at the end of the turn, and wakes the followers' fetches.
+//! 5. `partition/log_writer` starts the writes of all queues at the end of the turn, and other threads make them. When they
+//!    have ended, it wakes the followers' fetches.
 //! 6. The followers append the records and fetch again (`replica_fetcher` lists those steps).
 //! 7. With the last of these fetches `partition/advance_high_watermark` advances the high watermark.
-//! 8. `partition/pending_appends` returns the outcome to the request, from another shard in that one's list. With the last
+//! 8. `partition/pending_appends` returns the outcome to the shard of the request, in a list like that of step 2. With the last
 //!    outcome `respond` writes the response.
 //!
 //! A request needs no task, and a partition no allocation. Large requests and transactions are served `in_steps`.
@@ -47,7 +48,8 @@ use crate::shard_requests::append_records::{AppendParams, PartitionToAppend};
 /// The number of steps that the unused lists of a shard may have room for.
 const SPARE_STEPS_MAX: usize = 16 * 1024;
 
-/// The row of Produce in the table of APIs. It is here so that the handler is compiled with the data path.
+/// The row of Produce in the table of APIs. It is here so that the handler is compiled with the data path. Because of
+/// `pass`, usual requests go to [`Produces::begin`] instead of that handler.
 pub static API: ApiRow = ApiRow {
     handler: |shard, request| {
         let authorizer = RequestAuthorizer::new(&shard, &request);
@@ -205,10 +207,8 @@ impl Produces {
 
     fn respond_if_complete(&self, shard: &Shard, key: usize) {
         let mut all = self.waiting.borrow_mut();
-        if all[key].missing > 0 {
-            return;
-        }
-        let Some((request, response)) = all[key].request.take() else {
+        let is_complete = all[key].missing == 0;
+        let Some((request, response)) = all[key].request.take_if(|_| is_complete) else {
             return;
         };
         let Waiting {

@@ -23,7 +23,7 @@ use security::principal::KafkaPrincipal;
 use status::traffic::Traffic;
 
 use crate::shard::Shard;
-use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, MemoryPermit};
+use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, MemoryPermit, guarded};
 
 /// The size at the beginning of a frame.
 pub const SIZE_PREFIX_BYTES: usize = 4;
@@ -50,6 +50,12 @@ const BYTES_BEYOND_AN_ELEMENT: usize = 144;
 /// The memory budget of a request that is decoded completely.
 pub fn budget_bytes(frame_bytes: usize) -> usize {
     BUDGET_PER_FRAME_BYTE * frame_bytes + BUDGET_BASE_BYTES
+}
+
+/// The API that a frame names. `None` if it is unknown, or the frame is too short.
+#[inline]
+pub(crate) fn peek_api(frame: &[u8]) -> Option<ApiKey> {
+    ApiKey::from_code(i16::from_be_bytes(*frame.first_chunk()?))
 }
 
 /// Decodes the body in a frame of `api` before it is served. `None` if it is invalid, or of an unknown version.
@@ -283,36 +289,17 @@ impl ApiRequest {
     }
 }
 
-/// The encoded response, which counts as used memory until it is sent.
-struct AccountedBytes {
-    bytes: Vec<u8>,
-    _permit: Option<MemoryPermit>,
-    _charge: Option<MemoryCharge>,
-}
-
-impl AsRef<[u8]> for AccountedBytes {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-/// Converts an encoded response. The memory of small ones is not counted.
-pub(crate) fn held(bytes: Vec<u8>, mut permit: Option<MemoryPermit>) -> Bytes {
-    if bytes.capacity() < CHARGED_BYTES_MIN && permit.is_none() {
-        return Bytes::from(bytes);
-    }
-    let charge = match &mut permit {
-        Some(permit) => {
-            permit.charge.resize(bytes.capacity());
-            None
+/// Converts an encoded response, which counts as used memory until it is sent. Small ones are not counted.
+pub(crate) fn held(bytes: Vec<u8>, permit: Option<MemoryPermit>) -> Bytes {
+    let capacity = bytes.capacity();
+    match permit {
+        Some(mut permit) => {
+            permit.charge.resize(capacity);
+            guarded(bytes, permit)
         }
-        None => Some(MemoryCharge::new(bytes.capacity())),
-    };
-    Bytes::from_owner(AccountedBytes {
-        bytes,
-        _permit: permit,
-        _charge: charge,
-    })
+        None if capacity >= CHARGED_BYTES_MIN => guarded(bytes, MemoryCharge::new(capacity)),
+        None => Bytes::from(bytes),
+    }
 }
 
 /// Unlike a closure it has one type in all responses, so that they share the code that completes them.

@@ -47,8 +47,6 @@ pub enum Verdict {
     Authenticated(KafkaPrincipal),
 }
 
-struct ShardSaslContext<'s>(&'s Shard);
-
 impl SaslAuthenticator {
     pub fn new(server: SharedSaslListenerMechanisms) -> SaslAuthenticator {
         SaslAuthenticator {
@@ -71,26 +69,21 @@ impl SaslAuthenticator {
             let response = vec![Piece::Bytes(Bytes::from(response))];
             responses.reserve().fill(Ok(EncodedResponse::new(response)));
         };
-        let action = match self.session.on_frame(frame, &ShardSaslContext(shard)) {
+        let action = match self.session.on_frame(frame, shard) {
             SaslServerFrameAction::Check(check) => {
                 let result = ring::offload_concurrent(|| check.run()).await;
-                self.session.on_checked(result, &ShardSaslContext(shard))
+                self.session.on_checked(result, shard)
             }
             action => action,
         };
         let reason = match action {
             SaslServerFrameAction::Check(_) => unreachable!("a message is checked once"),
-            SaslServerFrameAction::Serve => match self
-                .stale
-                .take()
-                .map_or(Ok(None), |it| it.check(shard, frame))
-            {
-                Ok(stale) => {
-                    self.stale = stale;
-                    return Verdict::Serve;
+            SaslServerFrameAction::Serve => {
+                match StaleLogin::check(&mut self.stale, shard, frame) {
+                    Ok(()) => return Verdict::Serve,
+                    Err(reason) => reason.to_owned(),
                 }
-                Err(reason) => reason.to_owned(),
-            },
+            }
             SaslServerFrameAction::Respond(response) => {
                 respond(response);
                 return Verdict::Handled;
@@ -174,7 +167,7 @@ impl SaslAuthenticator {
     }
 }
 
-impl SaslClockAndApiVersionsSource for ShardSaslContext<'_> {
+impl SaslClockAndApiVersionsSource for Shard {
     fn now(&self) -> Instant {
         ring::timer::now()
     }
@@ -188,7 +181,7 @@ impl SaslClockAndApiVersionsSource for ShardSaslContext<'_> {
         request: &ApiVersionsRequest<'_>,
         version: i16,
     ) -> ApiVersionsResponse<'static> {
-        handlers::of(self.0).api_versions(self.0, request, version)
+        handlers::of(self).api_versions(self, request, version)
     }
 }
 

@@ -5,7 +5,7 @@ use protocol::api::ApiKey;
 use protocol::messages::api_versions::ApiVersionsRequest;
 
 use crate::connection::ClientConnection;
-use crate::request::peek_body;
+use crate::request::{peek_api, peek_body};
 
 /// No client needs more to name itself. Larger requests are left to their handler, which limits their cost.
 const FRAME_BYTES_MAX: usize = 4096;
@@ -14,7 +14,7 @@ impl ClientConnection {
     /// Takes each frame of the connection.
     #[inline]
     pub(super) fn note_client_software(&self, frame: &[u8]) {
-        if frame.starts_with(&ApiKey::ApiVersions.code().to_be_bytes())
+        if peek_api(frame) == Some(ApiKey::ApiVersions)
             && frame.len() <= FRAME_BYTES_MAX
             && let Some(request) = peek_body(ApiKey::ApiVersions, frame, ApiVersionsRequest::decode)
             && names_valid_software(&request)

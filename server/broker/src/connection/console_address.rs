@@ -11,7 +11,6 @@ use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use ring::event::{First, first_of};
 use status::console_tickets::{PRESENT, REDEEM, node_and_address};
 
 use crate::connection::ClientConnection;
@@ -75,9 +74,8 @@ async fn redeem_at(shard: &Shard, node: BrokerId, ticket: &str) -> Result<(), St
     let encode = |encoder: &mut _, version| request.encode(encoder, version);
     let peers = shard.service::<Peers>();
     let sent = peers.try_send_request(shard, node, (ApiKey::ApiVersions, 3..=3), encode);
-    let First::A(received) = first_of(sent, ring::timer::sleep(REDEEM_TIMEOUT)).await else {
-        return Err(format!("broker {node} does not respond"));
-    };
+    let received = ring::timer::timeout(REDEEM_TIMEOUT, sent).await;
+    let received = received.map_err(|_| format!("broker {node} does not respond"))?;
     let received = received.map_err(|error| format!("broker {node}: {error}"))?;
     match received.decode(ApiVersionsResponse::decode) {
         Ok(response) if response.error_code == ErrorCode::None.code() => Ok(()),

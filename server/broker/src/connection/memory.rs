@@ -10,7 +10,7 @@ use super::ClientConnection;
 use crate::request::frame::FrameReader;
 use crate::shard::Shard;
 use crate::shard::memory_admission::{
-    ExceedPermit, Kind, MEMORY_CHECK_INTERVAL, MemoryWait, PermitWatch, Stage,
+    ExceedPermit, Kind, MEMORY_CHECK_INTERVAL, MemoryWait, PermitWatch, Stage, guarded,
 };
 
 /// Connections are not read while this number of messages waits for a full mailbox.
@@ -36,7 +36,7 @@ impl Grant {
         self.is_admitted = false;
         let keeps_permit = self.kind == Kind::Produce || frame.len() > SMALL_FRAME_BYTES_MAX;
         match self.exceeding.take().filter(|_| keeps_permit) {
-            Some(permit) => permit.keep_with(frame),
+            Some(permit) => guarded(frame, permit),
             None => frame,
         }
     }

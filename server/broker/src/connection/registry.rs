@@ -136,19 +136,17 @@ impl ConnectionRegistry {
     }
 
     pub fn close_all(&self, reason: &str) {
-        self.close(reason, |_| true);
+        for served in self.all.borrow().values() {
+            served.connection.close(reason);
+        }
     }
 
     pub fn close_of_listener(&self, listener: usize) {
         *self.closings.borrow_mut().entry(listener).or_default() += 1;
-        self.close(LISTENER_CLOSED, |it| it.listener == listener);
-    }
-
-    fn close(&self, reason: &str, is_selected: impl Fn(&ClientConnection) -> bool) {
-        let all = self.all.borrow();
-        let connections = all.values().map(|served| &served.connection);
-        for connection in connections.filter(|it| is_selected(it)) {
-            connection.close(reason);
+        for served in self.all.borrow().values() {
+            if served.connection.listener == listener {
+                served.connection.close(LISTENER_CLOSED);
+            }
         }
     }
 

@@ -53,14 +53,14 @@ impl ClientConnection {
             self.close("its listener was closed");
             return None;
         };
-        if security.tls.is_none() && security.sasl.is_none() {
+        let has_sasl = security.sasl.is_some();
+        if security.tls.is_none() && !has_sasl {
             return Some(SaslState::default());
         }
         let logins = &ConnectionRegistry::of(shard).logins;
         let pending = logins.begin(self, shard.count());
         let mut unrecorded = None;
         if let Some(tls) = &security.tls {
-            let has_sasl = security.sasl.is_some();
             // Boxed, so that the tasks of all connections stay small.
             let accepted = Box::pin(self.accept_tls(shard, tls, &pending, has_sasl));
             let principal = accepted.await?;
@@ -70,16 +70,11 @@ impl ClientConnection {
                 unrecorded = Login::new(&self.principal(), TLS, self.peer, self.listener);
             }
         }
-        Some(match &security.sasl {
-            Some(server) => SaslState {
-                authentication: Some(Box::new(SaslAuthenticator::new(server.clone()))),
-                pending: Some(pending),
-                unrecorded,
-            },
-            None => SaslState {
-                unrecorded,
-                ..SaslState::default()
-            },
+        let server = security.sasl.clone();
+        Some(SaslState {
+            authentication: server.map(|it| Box::new(SaslAuthenticator::new(it))),
+            pending: has_sasl.then_some(pending),
+            unrecorded,
         })
     }
 

@@ -14,6 +14,7 @@ use protocol::api::ApiKey;
 
 use self::follower::ShardPreference;
 use self::producer::OwnerStreak;
+use crate::request::peek_api;
 use crate::shard::{Shard, ShardId};
 
 /// What a connection's requests have shown so far. It moves with the connection.
@@ -30,7 +31,7 @@ impl ShardAffinity {
     /// The request in `frame` is served on this shard.
     #[inline]
     pub fn on_request(&mut self, frame: &[u8]) {
-        self.has_fetched |= is_request_of(ApiKey::Fetch, frame);
+        self.has_fetched |= peek_api(frame) == Some(ApiKey::Fetch);
     }
 
     /// The other shard that should serve `frame` and what follows. The connection must have no other request.
@@ -38,34 +39,28 @@ impl ShardAffinity {
         if self.is_final || shard.count() == 1 {
             return None;
         }
-        let is_produce = is_request_of(ApiKey::Produce, frame);
-        if (is_produce || is_request_of(ApiKey::ShareFetch, frame)) && !self.has_fetched {
-            let owner = || match is_produce {
-                true => producer::only_owner(frame, shard),
-                false => share::only_owner(frame, shard),
-            };
-            let to = self.streak.add(shard.id, owner)?;
-            let counts = &shard.node.moved_producers;
-            return self.moved.try_move(counts, shard.id.0, to.0).then_some(to);
-        }
-        if let Some(api) = member::HEARTBEATS
-            .into_iter()
-            .find(|it| is_request_of(*it, frame))
-            && !self.has_fetched
-        {
-            let owner = member::coordinator_of(api, frame, shard)?;
-            self.is_final = true;
-            return (owner != shard.id).then_some(owner);
-        }
-        let preference = follower::shard_affinity_of(frame, |key| shard.owner_if_placed(key));
-        self.is_final = preference != ShardPreference::Unknown;
-        match preference {
-            ShardPreference::Owner(owner) if owner != shard.id => Some(owner),
-            _ => None,
-        }
+        let owner = match peek_api(frame)? {
+            ApiKey::Fetch => {
+                match follower::shard_affinity_of(frame, |key| shard.owner_if_placed(key)) {
+                    ShardPreference::Unknown => return None,
+                    ShardPreference::Any => shard.id,
+                    ShardPreference::Owner(owner) => owner,
+                }
+            }
+            _ if self.has_fetched => return None,
+            ApiKey::Produce => return self.follow(shard, || producer::only_owner(frame, shard)),
+            ApiKey::ShareFetch => return self.follow(shard, || share::only_owner(frame, shard)),
+            api if member::HEARTBEATS.contains(&api) => member::coordinator_of(api, frame, shard)?,
+            _ => return None,
+        };
+        self.is_final = true;
+        (owner != shard.id).then_some(owner)
     }
-}
 
-fn is_request_of(api: ApiKey, frame: &[u8]) -> bool {
-    frame.starts_with(&api.code().to_be_bytes())
+    /// The other shard that has owned the partitions of several requests in a row, if the connection may move there.
+    fn follow(&mut self, here: &Shard, owner: impl FnOnce() -> Option<ShardId>) -> Option<ShardId> {
+        let to = self.streak.add(here.id, owner)?;
+        let counts = &here.node.moved_producers;
+        self.moved.try_move(counts, here.id.0, to.0).then_some(to)
+    }
 }

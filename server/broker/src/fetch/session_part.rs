@@ -58,6 +58,7 @@ pub struct ReadLists {
 pub struct Wanted {
     /// Its key in the session.
     pub entry: u32,
+    /// Lower ones get room in a response first.
     pub place: u64,
     pub partition: PartitionToFetch,
 }
@@ -78,7 +79,7 @@ struct Slot {
     partition: Option<Rc<Partition>>,
 }
 
-/// The sessions whose parts have something to report. A task does that, since a partition is in use when it changes.
+/// The sessions whose parts have something to report. A task does that, since a partition's state is borrowed while it changes.
 #[derive(Default)]
 pub struct DueParts {
     sessions: RefCell<Vec<u64>>,

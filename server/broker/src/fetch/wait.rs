@@ -2,7 +2,7 @@
 //!
 //! The partitions of a session are divided into *parts*, one for each shard that owns some. A fetch reads in *rounds*, and
 //! a round reads the parts that have changed. After a read, a part reports its next change once, also if the fetch has ended
-//! by then. Until that report it costs later fetches nothing, if it had no records or a consumer has taken them all.
+//! by then. Until that report later fetches do not read it, unless it still has records for the client.
 //!
 //! | The fetch responds after a round | if |
 //! |---|---|
@@ -10,7 +10,7 @@
 //! | at once | the round has found `min.bytes` |
 //! | up to 3 ms later | it has found `min.bytes`, but more appends are expected for a follower (`replication/fetch_linger`) |
 //! | at the deadline | it has found less |
-//! | earlier or later | a partition needs the store, see [`Fetch::with_store`] |
+//! | earlier or later | a partition needs the store of tiered storage, see [`Fetch::with_store`] |
 //!
 //! Otherwise it sleeps, and adds up the bytes that its parts report. When those may be enough, the next round begins.
 //! A watched part may keep a share of the missing bytes to itself, so that a large `min.bytes` costs no report for each append.
@@ -47,7 +47,7 @@ pub struct Wait {
 pub struct Demand {
     pub min_bytes: u64,
     pub deadline: Instant,
-    /// Its first round reads all parts, since each leader has to know that its follower still fetches.
+    /// Its first round reads all parts, since each partition has to know that its follower still fetches.
     pub is_follower: bool,
     /// It has an urgent result that no part has to read, or no partition to wait for.
     pub is_urgent: bool,
@@ -125,7 +125,7 @@ enum Phase {
     New,
     /// The last round reads all parts, and may end with less than `min.bytes`.
     Round {
-        missing: usize,
+        reading: usize,
         is_last: bool,
     },
     Sleeping,
@@ -142,7 +142,7 @@ impl Wait {
         }
     }
 
-    /// The next request only continues after all that a part had in the last response.
+    /// The next request changes nothing in a part but its offsets, which follow all records of its last read.
     pub fn on_taken(&mut self, part: usize) {
         assert!(self.fetch.is_none(), "a session changes between fetches");
         match self.parts[part] {
@@ -166,7 +166,7 @@ impl Wait {
 
     pub fn on_read(&mut self, part: usize, read: PartRead) {
         let fetch = self.fetch.as_mut().expect("a fetch outlasts its rounds");
-        let (Part::Reading, Phase::Round { missing, .. }) = (self.parts[part], &mut fetch.phase)
+        let (Part::Reading, Phase::Round { reading, .. }) = (self.parts[part], &mut fetch.phase)
         else {
             panic!("part {part} has read without an order");
         };
@@ -174,7 +174,7 @@ impl Wait {
             !read.is_settled || read.found == Found::default(),
             "part {part} would not be read again, but has {read:?}"
         );
-        *missing -= 1;
+        *reading -= 1;
         fetch.found.add(read.found);
         self.appends = self.appends.saturating_add(read.appends);
         self.parts[part] = match read.is_settled {
@@ -208,7 +208,7 @@ impl Wait {
         let linger = linger.map(|it| it.until);
         loop {
             let fetch = self.fetch.as_mut().expect("a fetch runs");
-            if matches!(fetch.phase, Phase::Round { missing: 1.., .. }) {
+            if matches!(fetch.phase, Phase::Round { reading: 1.., .. }) {
                 return Step::Read;
             }
             if fetch.found.needs_store() {
@@ -242,14 +242,14 @@ impl Wait {
             }
             let is_last = now >= fetch.demand.deadline || is_due && !has_enough;
             let reads_all = is_last || fetch.phase == Phase::New && fetch.demand.is_follower;
-            let mut missing = 0;
+            let mut reading = 0;
             for (index, part) in self.parts.iter_mut().enumerate() {
                 if reads_all || *part != Part::Unchanged {
-                    (*part, missing) = (Part::Reading, missing + 1);
+                    (*part, reading) = (Part::Reading, reading + 1);
                     send(Order::Read(index));
                 }
             }
-            fetch.phase = Phase::Round { missing, is_last };
+            fetch.phase = Phase::Round { reading, is_last };
             (fetch.found, fetch.reported_bytes) = (Found::default(), 0);
         }
     }
@@ -310,7 +310,7 @@ impl Fetch {
 
     /// A fetch without records waits at least `remote.fetch.max.wait.ms` for the store (KIP-1018), so that `max.wait.ms=0`
     /// gets some too. A failed download ends that wait after [`ERROR_DELAY`]. A fetch with records waits only for a
-    /// download that is repeated, which would otherwise be missed for as long as other partitions have records.
+    /// download whose earlier result was not fetched in time. That could otherwise recur while other partitions have records.
     fn with_store(&self, otherwise: Instant, bytes: u64, since: Instant) -> Instant {
         let (for_records, for_error) = (self.waits_for_store_until(since), since + ERROR_DELAY);
         let at = match bytes {

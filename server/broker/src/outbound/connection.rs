@@ -12,6 +12,7 @@ mod negotiate_versions;
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -369,13 +370,11 @@ impl BrokerConnectionState {
     }
 
     async fn run(self: Rc<Self>) {
-        let (First::A(ended) | First::B(ended)) =
+        let (First::A(Err(reason)) | First::B(Err(reason))) =
             first_of(self.receive(), self.send_queued()).await;
-        if let Err(reason) = ended {
-            tracing::debug!(client_id = %self.client_id, %reason, "a connection to a broker ended");
-            if let Disconnect::Transport(error @ TransportError::Tls(_)) = reason {
-                self.fail(error.to_string());
-            }
+        tracing::debug!(client_id = %self.client_id, %reason, "a connection to a broker ended");
+        if let Disconnect::Transport(error @ TransportError::Tls(_)) = reason {
+            self.fail(error.to_string());
         }
         self.is_closed.set(true);
         self.ended.notify();
@@ -384,7 +383,7 @@ impl BrokerConnectionState {
         self.login_response.set(None);
     }
 
-    async fn receive(&self) -> Result<(), Disconnect> {
+    async fn receive(&self) -> Result<Infallible, Disconnect> {
         let mut reader = FrameReader::of_responses();
         let mut frames = Vec::new();
         loop {
@@ -412,7 +411,7 @@ impl BrokerConnectionState {
         Ok(())
     }
 
-    async fn send_queued(&self) -> Result<(), Disconnect> {
+    async fn send_queued(&self) -> Result<Infallible, Disconnect> {
         loop {
             while self.unsent.borrow().is_empty() {
                 self.queued.wait().await;

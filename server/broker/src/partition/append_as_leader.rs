@@ -24,7 +24,7 @@ pub(super) struct ValidationQueue {
     /// A task prepares an append or begins a leader epoch, and then handles those that wait.
     pub(super) is_preparing: bool,
     /// See [`Partition::pause_appends`].
-    is_paused: bool,
+    pub(super) is_paused: bool,
     /// Their bytes are in frames, which the shard's buffer budget limits.
     waiting: VecDeque<Arrival>,
 }
@@ -44,20 +44,6 @@ struct OffloadedValidation {
     size: ProducedRecordSetSize,
 }
 
-impl ValidationQueue {
-    pub(super) fn is_paused(&self) -> bool {
-        self.is_paused
-    }
-
-    fn holds_back(&self) -> bool {
-        self.is_preparing || self.is_paused
-    }
-
-    fn next_unless_paused(&mut self) -> Option<Arrival> {
-        self.waiting.pop_front_if(|_| !self.is_paused)
-    }
-}
-
 impl Partition {
     /// Appends one producer's batches. The outcome is put into `wait`. All batches that are ready for
     /// this partition at the end of the shard's turn are written together.
@@ -68,9 +54,12 @@ impl Partition {
             origin,
             wait,
         };
-        if self.state.borrow().arriving.holds_back() {
-            self.state.borrow_mut().arriving.waiting.push_back(arrival);
-        } else if let Some(large) = self.admit(arrival) {
+        let mut state = self.state.borrow_mut();
+        if state.arriving.is_preparing || state.arriving.is_paused {
+            return state.arriving.waiting.push_back(arrival);
+        }
+        drop(state);
+        if let Some(large) = self.admit(arrival) {
             self.state.borrow_mut().arriving.is_preparing = true;
             ring::spawn(self.clone().prepare(large));
         }
@@ -141,7 +130,10 @@ impl Partition {
     /// Handles waiting appends, and returns the first that takes long to prepare. If there is none, new appends
     /// no longer wait.
     fn admit_waiting(self: &Rc<Self>) -> Option<OffloadedValidation> {
-        let next = || self.state.borrow_mut().arriving.next_unless_paused();
+        let next = || {
+            let arriving = &mut self.state.borrow_mut().arriving;
+            arriving.waiting.pop_front_if(|_| !arriving.is_paused)
+        };
         let large = std::iter::from_fn(next).find_map(|arrival| self.admit(arrival));
         if large.is_none() {
             self.state.borrow_mut().arriving.is_preparing = false;

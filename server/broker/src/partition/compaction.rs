@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use engine::compact::{
     CleanableRange, CompactionFailureRetryability, CompactionResources, CompactionStepResult,
-    LogCompactionRun, PlannedCompactionDirtyRangeCheck,
+    PlannedCompactionDirtyRangeCheck,
 };
 use node::clock;
 use ring::LowPriorityThreadPool;
@@ -36,7 +36,7 @@ impl Partition {
         cleanable: CleanableRange,
         limits: CompactionResources,
     ) -> Result<(), CompactionFailureRetryability> {
-        let compaction = {
+        let mut compaction = {
             let mut state = self.state.borrow_mut();
             let stop_signal = limits.stop_signal.clone();
             let now = clock::now_ms();
@@ -53,13 +53,21 @@ impl Partition {
             state.cleaner = Cleaner::Compacting(stop_signal);
             planned
         };
-        let (compaction, ended) = self.compact_groups(helpers, compaction).await;
+        let ended = loop {
+            let step = move || (compaction.step_blocking(), compaction);
+            let (step, back) = helpers.run(step).await;
+            compaction = back;
+            match self.take_step(helpers, step).await {
+                Ok(ControlFlow::Continue(())) => {}
+                ended => break ended,
+            }
+        };
         // It may have the last descriptors of removed files. Closing them frees their blocks, which
         // takes long.
         helpers.run(move || drop(compaction)).await;
         let mut state = self.state.borrow_mut();
         let result = match ended {
-            Ok(()) => Ok(()),
+            Ok(_) => Ok(()),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {
                 tracing::info!(partition = %self.name(), "compaction was stopped");
                 Ok(())
@@ -70,23 +78,6 @@ impl Partition {
         drop(state);
         self.changed.notify();
         result
-    }
-
-    async fn compact_groups(
-        &self,
-        helpers: &Arc<LowPriorityThreadPool>,
-        mut compaction: LogCompactionRun,
-    ) -> (LogCompactionRun, io::Result<()>) {
-        loop {
-            let step = move || (compaction.step_blocking(), compaction);
-            let (step, back) = helpers.run(step).await;
-            compaction = back;
-            match self.take_step(helpers, step).await {
-                Ok(ControlFlow::Continue(())) => {}
-                Ok(ControlFlow::Break(())) => return (compaction, Ok(())),
-                Err(error) => return (compaction, Err(error)),
-            }
-        }
     }
 
     async fn take_step(

@@ -87,18 +87,14 @@ impl Partition {
     }
 
     /// The partition can be closed meanwhile, since deleting it may be what frees the space.
-    fn retry_flush_later(self: &Rc<Self>) {
+    fn retry_flush_later(&self) {
         if std::mem::replace(&mut self.state.borrow_mut().awaits_flush_retry, true) {
             return;
         }
-        let this = Rc::downgrade(self);
-        ring::spawn(async move {
-            ring::timer::sleep(RETRY_DELAY).await;
-            if let Some(this) = this.upgrade() {
-                this.state.borrow_mut().awaits_flush_retry = false;
-                this.flush_if_due();
-                this.update(|state, completed| state.fail_if_never_synced(completed));
-            }
+        self.after(RETRY_DELAY, |this| {
+            this.state.borrow_mut().awaits_flush_retry = false;
+            this.flush_if_due();
+            this.update(|state, completed| state.fail_if_never_synced(completed));
         });
     }
 
@@ -169,7 +165,7 @@ impl Partition {
     }
 
     /// Starts the timer for `flush.ms`, the longest time after which a write is flushed.
-    pub(super) fn start_flush_timer(self: &Rc<Self>) {
+    pub(super) fn start_flush_timer(&self) {
         let mut state = self.state.borrow_mut();
         let Some(interval_ms) = state.log.in_use().flush_interval_ms() else {
             return;
@@ -178,31 +174,32 @@ impl Partition {
             return;
         }
         let interval = Duration::from_millis(interval_ms.max(0) as u64);
-        let this = Rc::downgrade(self);
-        ring::spawn(async move {
-            ring::timer::sleep(interval).await;
-            if let Some(this) = this.upgrade() {
-                this.flush_by_time();
+        self.after(interval, |this| {
+            let mut state = this.state.borrow_mut();
+            state.flush_timer = false;
+            if state.log.get().is_some() {
+                state.flush_wanted = true;
+                drop(state);
+                this.start_flushing();
             }
         });
     }
 
-    fn flush_by_time(self: &Rc<Self>) {
-        let mut state = self.state.borrow_mut();
-        state.flush_timer = false;
-        if state.log.get().is_some() {
-            state.flush_wanted = true;
-            drop(state);
-            self.start_flushing();
-        }
+    /// Runs `call` after a delay, unless the partition is dropped by then.
+    fn after(&self, delay: Duration, call: fn(&Rc<Partition>)) {
+        let this = self.this.clone();
+        ring::spawn(async move {
+            ring::timer::sleep(delay).await;
+            this.upgrade().inspect(call);
+        });
     }
 }
 
 impl PartitionState {
     /// Whether enough appends wait for the next flush. If so, it begins.
     pub(super) fn try_end_linger(&mut self) -> bool {
-        let waiting = self.appends_awaiting_flush();
-        let is_done = matches!(self.flusher, Flusher::Lingering(enough) if waiting >= enough);
+        let waiting = || self.appends_awaiting_flush();
+        let is_done = matches!(self.flusher, Flusher::Lingering(enough) if waiting() >= enough);
         if is_done {
             self.flusher = Flusher::Busy;
         }

@@ -12,7 +12,7 @@ impl Partition {
     /// Notes that `follower` gets the present high watermark. Returns whether it must get it at once.
     pub fn on_read_by_follower(&self, follower: BrokerId) -> bool {
         let mut state = self.state.borrow_mut();
-        let is_paused = state.arriving.is_paused();
+        let is_paused = state.arriving.is_paused;
         state.role.leader_mut().is_some_and(|leader| {
             leader.on_follower_response(follower, ring::timer::now());
             is_paused && leader.lacking_high_watermark().any(|it| it == follower)

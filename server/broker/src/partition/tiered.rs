@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use engine::TieredStart;
 use engine::log::Log;
+use engine::reserves::essential;
 use node::clock;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
@@ -58,10 +59,8 @@ impl Partition {
     ) -> Result<T, ErrorCode> {
         let epoch = self.leader_epoch();
         let _held = self.hold().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let lent = self.state.borrow_mut().lend_log(epoch);
-        let mut log = lent.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let disk = log.disk();
-        let (result, log) = (self.run_truncation(disk, move || (call(&mut log), log))).await;
+        let lent = self.lend_log(epoch, call).await;
+        let (result, log) = lent.ok_or(ErrorCode::NotLeaderOrFollower)?;
         self.update(|state, _| {
             let sent_below = state.log.sent_below;
             state.log.take_back(log, sent_below);
@@ -90,21 +89,11 @@ impl Partition {
         if held.log().log_end_offset() > local_start {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        let lent = self.state.borrow_mut().lend_log(epoch);
-        let mut log = lent.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let (disk, now) = (log.disk(), clock::now_ms());
-        let restart = move || {
-            let removed = engine::reserves::essential(|| log.restart_from_tiered(start, now));
-            (removed, log)
-        };
-        let (removed, log) = self.run_truncation(disk, restart).await;
-        self.update(|state, completed| {
-            state.log.take_back(log, Offset::ZERO);
-            state.on_records_removed(completed);
-            state.fetches.wake_all();
-        });
-        drop(held);
-        self.remove_truncated(removed)
+        let now = clock::now_ms();
+        let restart = move |log: &mut Log| essential(|| log.restart_from_tiered(start, now));
+        let lent = self.lend_log(epoch, restart).await;
+        let (removed, log) = lent.ok_or(ErrorCode::NotLeaderOrFollower)?;
+        self.end_truncation(held, log, Offset::ZERO, removed)
     }
 }
 

@@ -15,7 +15,7 @@ use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use replication::ReplicaRole;
 
 use super::stalled_disk::Kind;
-use super::{Partition, PartitionState};
+use super::{FilesGuard, Partition};
 
 /// What is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,65 +35,74 @@ impl Partition {
     ) -> Result<(), ErrorCode> {
         self.stop_compaction();
         let held = self.hold().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let Some(mut log) = self.state.borrow_mut().lend_log(epoch) else {
-            return Ok(());
-        };
         let sent_below = self.state.borrow().log.sent_below;
-        let committed = log.local_start_offset()..self.high_watermark();
-        let now = clock::now_ms();
-        let disk = log.disk();
+        let committed = held.log().local_start_offset()..self.high_watermark();
         let high_watermark = (committed.end).max(self.state.borrow().possibly_committed_below);
-        let truncate = move || {
+        let now = clock::now_ms();
+        let truncate = move |log: &mut Log| {
             let (TruncationTarget::To(end) | TruncationTarget::BeginAt(end)) = truncation;
-            if let Err(error) = set_aside(&mut log, end, high_watermark, now) {
-                return (log, Err(error));
-            }
-            let removed = engine::reserves::essential(|| match truncation {
+            set_aside(log, end, high_watermark, now)?;
+            engine::reserves::essential(|| match truncation {
                 // Responses that are still being sent must not contain later records.
                 TruncationTarget::To(end) if end < sent_below => log
                     .truncate_to(end, now)
                     .and_then(|removed| log.continue_in_new_file(now).map(|()| removed)),
                 TruncationTarget::To(end) => log.truncate_to(end, now),
                 TruncationTarget::BeginAt(start) => log.truncate_fully_and_start_at(start, now),
-            });
-            (log, removed)
+            })
         };
-        let (log, removed) = self.run_truncation(disk, truncate).await;
-        self.log_loss(committed, log.log_end_offset());
+        let Some((removed, log)) = self.lend_log(epoch, truncate).await else {
+            return Ok(());
+        };
+        let end = log.log_end_offset();
+        self.log_loss(committed, end);
+        let possibly_committed_below = self.state.borrow().possibly_committed_below.min(end);
+        self.state.borrow_mut().possibly_committed_below = possibly_committed_below;
         let sent_below = match truncation {
             _ if removed.is_err() => sent_below,
             TruncationTarget::To(end) => sent_below.min(end),
             TruncationTarget::BeginAt(_) => Offset::ZERO,
         };
+        self.end_truncation(held, log, sent_below, removed)
+    }
+
+    /// Runs a blocking call with the log on a helper thread, if this node follows in the leader epoch `epoch`. The caller
+    /// holds the files, and gives the log back.
+    pub(super) async fn lend_log<T: Send + 'static>(
+        &self,
+        epoch: LeaderEpoch,
+        call: impl FnOnce(&mut Log) -> T + Send + 'static,
+    ) -> Option<(T, Log)> {
+        let follows = matches!(self.state.borrow().role, ReplicaRole::Following(_));
+        if !follows || self.leader_epoch() != epoch {
+            return None;
+        }
+        let mut log = self.state.borrow_mut().log.lend()?;
+        let disk = log.disk();
+        let call = move || (call(&mut log), log);
+        let called = async {
+            // Retention may still be renaming files of this log.
+            disk.offload(ring::DiskCallKind::Change, || ()).await;
+            disk.offload(ring::DiskCallKind::Truncation, call).await
+        };
+        Some(self.watch_disk(Kind::Write, disk, called).await)
+    }
+
+    /// Takes a lent log back that has lost records, and deletes their files.
+    pub(super) fn end_truncation(
+        &self,
+        held: FilesGuard,
+        log: Log,
+        sent_below: Offset,
+        removed: std::io::Result<Vec<DelayedFileRemoval>>,
+    ) -> Result<(), ErrorCode> {
         self.update(|state, completed| {
-            state.possibly_committed_below =
-                (state.possibly_committed_below).min(log.log_end_offset());
             state.log.take_back(log, sent_below);
             state.on_records_removed(completed);
             // Readers may wait for records that do not exist any more.
             state.fetches.wake_all();
         });
         drop(held);
-        self.remove_truncated(removed)
-    }
-
-    pub(super) async fn run_truncation<T: Send + 'static>(
-        self: &Rc<Self>,
-        disk: ring::MountedFileSystem,
-        truncate: impl FnOnce() -> T + Send + 'static,
-    ) -> T {
-        let truncated = async {
-            // Retention may still be renaming files of this log.
-            disk.offload(ring::DiskCallKind::Change, || ()).await;
-            disk.offload(ring::DiskCallKind::Truncation, truncate).await
-        };
-        self.watch_disk(Kind::Write, disk, truncated).await
-    }
-
-    pub(super) fn remove_truncated(
-        &self,
-        removed: std::io::Result<Vec<DelayedFileRemoval>>,
-    ) -> Result<(), ErrorCode> {
         let removals = removed.map_err(|error| {
             let partition = self.name();
             tracing::error!(%partition, %error, "could not truncate the log of a partition");
@@ -160,13 +169,4 @@ fn set_aside(
         false => Cause::Divergence,
     };
     log.set_aside_from(end, cause, now)
-}
-
-impl PartitionState {
-    pub(super) fn lend_log(&mut self, epoch: LeaderEpoch) -> Option<Log> {
-        if !matches!(self.role, ReplicaRole::Following(_)) || self.role.epoch() != epoch {
-            return None;
-        }
-        self.log.lend()
-    }
 }

@@ -24,8 +24,6 @@ pub struct UnflushedWrite {
 #[derive(Default)]
 pub struct UnflushedWrites {
     writes: VecDeque<UnflushedWrite>,
-    /// The number of appends in all writes.
-    appends: usize,
 }
 
 impl UnflushedWrites {
@@ -34,18 +32,13 @@ impl UnflushedWrites {
         if self.writes.is_empty() && !write.must_flush {
             return Some(write);
         }
-        self.appends += write.done.len();
         self.writes.push_back(write);
         None
     }
 
     /// Removes the next write that can be acknowledged after a flush up to `recovery_point`.
     pub fn release(&mut self, recovery_point: Offset) -> Option<UnflushedWrite> {
-        let front = self.writes.front()?;
-        if front.must_flush && front.log_end > recovery_point {
-            return None;
-        }
-        self.take_first()
+        (self.writes).pop_front_if(|it| !it.must_flush || it.log_end <= recovery_point)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -54,14 +47,12 @@ impl UnflushedWrites {
 
     /// The number of appends that wait.
     pub fn appends(&self) -> usize {
-        self.appends
+        self.writes.iter().map(|it| it.done.len()).sum()
     }
 
     /// Removes the next write, flushed or not.
     pub fn take_first(&mut self) -> Option<UnflushedWrite> {
-        let first = self.writes.pop_front()?;
-        self.appends -= first.done.len();
-        Some(first)
+        self.writes.pop_front()
     }
 }
 

@@ -43,29 +43,23 @@ impl Replicas {
         replica: &Rc<FollowedPartition>,
         response: PartitionResponse,
     ) {
-        let PartitionResponse {
-            requested,
-            result: received,
-            records,
-            offsets,
-        } = response;
-        if let LeaderFetchResult::Rejected(error) = received {
+        let (records, offsets) = (response.records, response.offsets);
+        if let LeaderFetchResult::Rejected(error) = response.result {
             tracing::debug!(
                 partition = %replica.partition.name(),
                 leader = self.leader.0,
                 error = error.name(),
                 "the leader refused a fetch"
             );
+        } else {
+            replica.retry.borrow_mut().on_success();
         }
         if !records.is_empty() && replica.partition.is_throttled() {
             let (bytes, now) = (records.len(), ring::timer::now());
             let mut throttle = shard.node.follower_throttle.lock().expect("lock poisoned");
             throttle.record(bytes as u64, now);
         }
-        if !matches!(received, LeaderFetchResult::Rejected(_)) {
-            replica.retry.borrow_mut().on_success();
-        }
-        let step = replica.partition.step_after_fetch(&requested, received);
+        let step = (replica.partition).step_after_fetch(&response.requested, response.result);
         (replica.partition).on_leader_responded(step, offsets.high_watermark);
         match step {
             AfterFetch::Append { epoch_max } => {

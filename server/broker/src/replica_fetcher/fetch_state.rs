@@ -80,16 +80,4 @@ impl FollowedPartition {
             self.lag.set(lag.max(0));
         }
     }
-
-    /// The activity that begins in place of `wanted`. A log without leader epochs is not fetched before it
-    /// is truncated, which follows from the leader's range.
-    pub fn permitted(&self, wanted: Activity) -> Activity {
-        if wanted == Activity::Fetching
-            && let Some(position) = self.partition.unconfirmed_position()
-        {
-            self.requested.set(Some(position));
-            return Activity::OutOfRange;
-        }
-        wanted
-    }
 }

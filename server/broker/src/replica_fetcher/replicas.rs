@@ -125,13 +125,17 @@ impl Replicas {
         {
             return;
         }
-        let activity = replica.permitted(activity);
         replica.activity.set(activity);
         let ask = |list: &RefCell<Vec<_>>| {
             list.borrow_mut().push(replica.clone());
             self.needs_offsets.notify();
         };
         match activity {
+            // A log without leader epochs is not fetched before it is truncated, which follows from the leader's range.
+            Activity::Fetching if let Some(position) = replica.partition.unconfirmed_position() => {
+                replica.requested.set(Some(position));
+                self.begin(replica, Activity::OutOfRange);
+            }
             Activity::Fetching => match wanted(replica) {
                 Some(wanted) => {
                     replica.requested.set(Some(wanted.position));

@@ -94,17 +94,15 @@ impl FrameReader {
     /// after a receive, so that a connection which waits for memory allocates none.
     pub fn take_buffer(&mut self) -> (PooledBuffer, usize) {
         self.make_room();
-        self.take_as_it_is()
+        let limit = self.receive_limit();
+        (std::mem::take(&mut self.buffer), limit)
     }
 
-    fn take_as_it_is(&mut self) -> (PooledBuffer, usize) {
-        let limit = match self.size_at(&self.buffer) {
-            Ok(Some(size)) if SIZE_PREFIX_BYTES + size > TOGETHER_FRAME_BYTES_MAX => {
-                (SIZE_PREFIX_BYTES + size).saturating_sub(self.buffer.len())
-            }
-            _ => usize::MAX,
-        };
-        (std::mem::take(&mut self.buffer), limit)
+    fn receive_limit(&self) -> usize {
+        match self.frame_bytes() {
+            ..=TOGETHER_FRAME_BYTES_MAX => usize::MAX,
+            frame => frame.saturating_sub(self.buffer.len()),
+        }
     }
 
     /// Returns the buffer after a receive, and appends the complete frames, without their sizes, to
@@ -127,11 +125,10 @@ impl FrameReader {
                 true => self.buffer.make_room(),
                 false => self.make_room(),
             }
-            let (mut buffer, limit) = self.take_as_it_is();
-            let room = limit.min(buffer.spare_bytes());
+            let room = self.receive_limit().min(self.buffer.spare_bytes());
             let (fitting, rest) = bytes.split_at(room.min(bytes.len()));
-            buffer.extend_from_slice(fitting);
-            (self.buffer, bytes) = (buffer, rest);
+            self.buffer.extend_from_slice(fitting);
+            bytes = rest;
             if fitting.len() == room {
                 self.split_frames(frames)?;
             }
@@ -146,8 +143,7 @@ impl FrameReader {
         bytes_max: usize,
         write: impl FnOnce(&mut [u8]) -> Result<usize, E>,
     ) -> Option<Result<usize, E>> {
-        let size = self.size_at(&self.buffer).ok()??;
-        let missing = (SIZE_PREFIX_BYTES + size).checked_sub(self.buffer.len())?;
+        let missing = self.frame_bytes().saturating_sub(self.buffer.len());
         if missing.min(self.buffer.spare_bytes()) <= bytes_max {
             return None;
         }

@@ -192,29 +192,29 @@ impl ExceedPermit {
         let taken_at = Arc::downgrade(&self.taken_at);
         PermitWatch { taken_at, kind }
     }
-
-    /// The same bytes, whose last slice releases the permit.
-    pub fn keep_with(self, frame: Bytes) -> Bytes {
-        struct Exceeding {
-            frame: Bytes,
-            _permit: ExceedPermit,
-        }
-        impl AsRef<[u8]> for Exceeding {
-            fn as_ref(&self) -> &[u8] {
-                &self.frame
-            }
-        }
-        Bytes::from_owner(Exceeding {
-            frame,
-            _permit: self,
-        })
-    }
 }
 
 impl Drop for ExceedPermit {
     fn drop(&mut self) {
         self.is_taken.store(false, Ordering::Release);
     }
+}
+
+/// The same bytes, whose last slice drops `guard`: a permit, or a charge for their memory.
+pub fn guarded(bytes: impl AsRef<[u8]> + Send + 'static, guard: impl Send + 'static) -> Bytes {
+    struct Guarded<B, G> {
+        bytes: B,
+        _guard: G,
+    }
+    impl<B: AsRef<[u8]>, G> AsRef<[u8]> for Guarded<B, G> {
+        fn as_ref(&self) -> &[u8] {
+            self.bytes.as_ref()
+        }
+    }
+    Bytes::from_owner(Guarded {
+        bytes,
+        _guard: guard,
+    })
 }
 
 /// A client's wait for memory, which is logged once if it lasts.
@@ -271,7 +271,7 @@ mod tests {
             let exceeding = Default::default();
             let [one, two] = [(); 2].map(|()| MemoryQueues::new(&exceeding));
             let permit = one.0[0].wait(|| false).await.expect("it exceeds the limit");
-            let slice = permit.keep_with(Bytes::from_static(b"frame")).slice(1..);
+            let slice = guarded(Bytes::from_static(b"frame"), permit).slice(1..);
             let context = &mut Context::from_waker(Waker::noop());
             let mut second = pin!(two.0[0].wait(|| false));
             assert!(second.as_mut().poll(context).is_pending());

@@ -124,9 +124,8 @@ pub struct ShardOutbox {
     own_id: ShardId,
     senders: Vec<MailboxSender<ShardMessage>>,
     waiting: Vec<RefCell<VecDeque<ShardMessage>>>,
-    /// The number of messages in `waiting`. It is read before every receive.
+    /// The number of messages in `waiting`. It is read before every receive. One task retries until it is 0.
     backlog: Cell<usize>,
-    retrying: Cell<bool>,
     calls: RefCell<TrustedKeyMap<u64, Box<dyn Any>>>,
     next_call: Cell<u64>,
 }
@@ -140,7 +139,6 @@ impl ShardOutbox {
             senders,
             waiting,
             backlog: Cell::new(0),
-            retrying: Cell::new(false),
             calls: RefCell::default(),
             next_call: Cell::new(0),
         })
@@ -161,7 +159,7 @@ impl ShardOutbox {
         drop(waiting);
         self.backlog.update(|messages| messages + 1);
         ShardCounterKind::MessagesDelayedByMailbox.add(1);
-        if !self.retrying.replace(true) {
+        if self.backlog() == 1 {
             ring::spawn(self.clone().retry());
         }
     }
@@ -196,7 +194,6 @@ impl ShardOutbox {
                 }
             }
         }
-        self.retrying.set(false);
     }
 
     fn resolve<A: 'static>(&self, call: u64, response: A) {

@@ -135,7 +135,8 @@ impl Shard {
 
     /// Removes a partition from the shard, and ends all work on it. Returns its log and high watermark.
     pub async fn close_partition(self: &Rc<Self>, key: &TopicIdPartition) -> Option<(Log, Offset)> {
-        let partition = self.remove_partition(key)?;
+        let partition = self.partitions.borrow_mut().remove(key)?;
+        partition.counters.on_replica_closed();
         self.notify(
             &partition,
             partition.role_kind().changes_to(ReplicaRoleKind::None),
@@ -181,11 +182,6 @@ impl Shard {
         if former.is_none() {
             partition.counters.on_replica_opened(&partition.topic);
         }
-    }
-
-    fn remove_partition(&self, key: &TopicIdPartition) -> Option<Rc<Partition>> {
-        let partition = self.partitions.borrow_mut().remove(key);
-        partition.inspect(|it| it.counters.on_replica_closed())
     }
 
     fn defer_leadership(self: &Rc<Self>, partition: &Rc<Partition>) {

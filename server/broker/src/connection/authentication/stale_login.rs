@@ -10,6 +10,7 @@ use protocol::api::ApiKey;
 use security::sasl::ScramCredentialQuery;
 
 use crate::handlers;
+use crate::request::peek_api;
 use crate::shard::Shard;
 
 /// Why a controller closes a connection after its start.
@@ -30,22 +31,20 @@ impl StaleLogin {
         })
     }
 
-    /// Returns `None` once the login is confirmed. An error closes the connection.
-    pub fn check(self, shard: &Shard, frame: &[u8]) -> Result<Option<StaleLogin>, &'static str> {
-        if is_stale(shard) {
-            let api = frame
-                .first_chunk()
-                .and_then(|code| ApiKey::from_code(i16::from_be_bytes(*code)));
-            return api
-                .is_some_and(forms_quorum)
-                .then_some(Some(self))
-                .ok_or(NOT_CAUGHT_UP);
-        }
-        match self.query.is_token || stored_key(shard, &self.query) != self.stored_key {
-            true => Err(
+    /// Checks a request, and removes `login` once it is confirmed. An error closes the connection.
+    pub fn check(
+        login: &mut Option<Self>,
+        shard: &Shard,
+        frame: &[u8],
+    ) -> Result<(), &'static str> {
+        match login.take_if(|_| !is_stale(shard)) {
+            Some(it) if it.query.is_token || stored_key(shard, &it.query) != it.stored_key => Err(
                 "the client logged in before this controller had caught up, and must log in again",
             ),
-            false => Ok(None),
+            None if login.is_some() && !peek_api(frame).is_some_and(forms_quorum) => {
+                Err(NOT_CAUGHT_UP)
+            }
+            _ => Ok(()),
         }
     }
 }

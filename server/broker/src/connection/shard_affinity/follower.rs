@@ -36,7 +36,7 @@ pub fn shard_affinity_of(
     frame: &Bytes,
     owner_of: impl Fn(&TopicIdPartition) -> Option<ShardId>,
 ) -> ShardPreference {
-    let Some(request) = fetch_in(frame) else {
+    let Some(request) = peek_body(ApiKey::Fetch, frame, FetchRequest::decode) else {
         return ShardPreference::Unknown;
     };
     // Versions below 15 do not have this field.
@@ -62,10 +62,6 @@ pub fn shard_affinity_of(
         None if total == 0 => ShardPreference::Unknown,
         None => ShardPreference::Any,
     }
-}
-
-fn fetch_in(frame: &Bytes) -> Option<FetchRequest<'_>> {
-    peek_body(ApiKey::Fetch, frame, FetchRequest::decode)
 }
 
 #[cfg(test)]
