@@ -230,7 +230,8 @@ mod tests {
         assert_eq!(is_open(), [true, false, true, true]);
         drop(segments[1].file_blocking_in(&open).unwrap());
         assert_eq!(is_open().iter().filter(|open| **open).count(), 3);
-        open.free_descriptors();
+        let too_many_files = || Err::<(), _>(rustix::io::Errno::MFILE.into());
+        open.with_free_descriptor(too_many_files).unwrap_err();
         assert_eq!(is_open().iter().filter(|open| **open).count(), 1);
     }
 }
