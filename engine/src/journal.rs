@@ -81,17 +81,17 @@ impl Kind {
 }
 
 impl Limits {
-    /// For a directory with this share of the memory for requests.
-    pub(crate) fn of(kind: Kind, memory_bytes: u64) -> Self {
+    /// For a directory with this share of the memory for requests, and this much free space.
+    pub(crate) fn of(kind: Kind, memory_bytes: u64, free_bytes: u64) -> Self {
+        // A node with more cores receives more.
+        let by_cores = (64 * ring::cores() as u64).min(512);
         let file_mib = match kind {
             Kind::Small => 32,
-            // Each segment is synced about three times for each round through the file.
-            Kind::Synced => 64,
-            // It must hold what arrives while the disk pauses, and a node with more cores receives more. The kernel writes
-            // dirty pages back all the time when they reach a tenth of the memory, and this is at most a third of that.
-            Kind::Large => ((memory_bytes >> 20) / 4)
-                .min(64 * ring::cores() as u64)
-                .clamp(32, 512),
+            // Each segment is synced about three times for each round through the file. A small disk must still get a journal.
+            Kind::Synced => by_cores.min((free_bytes >> 20) / 64).max(64),
+            // It must hold what arrives while the disk pauses. The kernel writes dirty pages back all the time when they
+            // reach a tenth of the memory, and this is at most a third of that.
+            Kind::Large => by_cores.min((memory_bytes >> 20) / 4).max(32),
         };
         Self {
             ring_bytes: (file_mib << 20) - RECORD_BYTES_MAX,
@@ -103,5 +103,18 @@ impl Limits {
     /// No record is split at the end of the ring.
     pub(crate) const fn file_bytes(self) -> u64 {
         self.ring_bytes + self.record_bytes_max
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_synced_journal_follows_the_cores_and_the_free_space() {
+        let mib = |free_mib: u64| Limits::of(Kind::Synced, 0, free_mib << 20).file_bytes() >> 20;
+        let by_cores = 64 * ring::cores().min(8) as u64;
+        assert_eq!([mib(600), mib(4096), mib(1 << 20)], [64, 64, by_cores]);
+        assert_eq!(mib(6400), by_cores.min(100));
     }
 }

@@ -76,7 +76,7 @@ fn a_replay_reads_its_journal_in_parts() {
     let more = node.peak_bytes().saturating_sub(without_replay);
     assert!(
         more < 24 << 20,
-        "a journal of 64 MiB has taken {more} bytes"
+        "a journal of at least 64 MiB has taken {more} bytes"
     );
 }
 

@@ -11,6 +11,7 @@ use super::{Durability, Kind, Limits};
 use crate::append::write::LogWriteFailure;
 use crate::directory::LogDirectory;
 use crate::directory::health::LogDirectoryHealth;
+use crate::directory::space::DiskSpace;
 use crate::log::Log;
 use protocol::ids::TimestampMs;
 use ring::affinity::spawn_unpinned;
@@ -148,10 +149,14 @@ impl Keeper {
     fn run(self) {
         self.life().publish(None);
         let directories = (self.health.journals.marks()).map_or(1, Marks::directory_count);
-        let limits = Limits::of(self.kind, self.memory_bytes / directories as u64);
+        let memory_bytes = self.memory_bytes / directories as u64;
         let mut last_error = None;
         loop {
-            match Writer::create(&self.health, self.kind, limits) {
+            let created = DiskSpace::of(self.health.journals.directory()).and_then(|space| {
+                let limits = Limits::of(self.kind, memory_bytes, space.usable_bytes);
+                Writer::create(&self.health, self.kind, limits)
+            });
+            match created {
                 Ok(writer) => {
                     last_error = None;
                     self.use_and_remove(writer);

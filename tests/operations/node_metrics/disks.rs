@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::FileExt;
 
-use chiplog_tests::journal_load::{Load, PARTITIONS, TOPIC};
+use chiplog_tests::journal_load::{Load, PARTITIONS, TOPIC, journal_files};
 use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::{Disk, Node, Setup, Target};
 use chiplog_tests::raw::{self, PRODUCE, batch, produce_to};
@@ -57,7 +57,10 @@ fn a_journal_is_counted_while_it_is_used() {
     let [size, used, pending, entries] = reach("pending bytes", SOON, || {
         Some(figures()).filter(|it| !it.contains(&0))
     });
-    assert!(size == 64 << 20 && used < size && pending < size);
+    let file = journal_files(&node.log_directory()).remove(0);
+    // Released markers add single bytes to the file.
+    assert_eq!(size >> 20, std::fs::metadata(file).unwrap().len() >> 20);
+    assert!(used < size && pending < size);
     load.stop();
     reach("the segments have all batches", SOON, || {
         matches!(figures(), [kept, 0, 0, more] if kept == size && more >= entries).then_some(())

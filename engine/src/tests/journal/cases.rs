@@ -115,7 +115,7 @@ fn one_write_takes_the_entries_of_two_shards() {
     let world = &mut World::new();
     let mut shard = Shard::start(world, &["large", "written"]).unwrap();
     shard.remove_journals(world).unwrap();
-    (shard.journals).push(Open::create(&shard.logs[0], Limits::of(Kind::Small, 0)).unwrap());
+    (shard.journals).push(Open::create(&shard.logs[0], Limits::of(Kind::Small, 0, 0)).unwrap());
     shard.turns(world, 4).unwrap();
     let totals = &shard.logs[0].health.journals;
     let counts =

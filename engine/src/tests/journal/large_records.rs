@@ -40,7 +40,7 @@ fn assert_equal_to_a_plain_log<const N: usize>(
     append(&mut plain, batch(1, 0)).unwrap();
     let logs = &mut shard.logs;
     (logs.iter_mut()).for_each(|it| it.set_config(config.clone().into()));
-    let journal = Open::create(&logs[0], Limits::of(kind_of(&logs[0]), 0)).unwrap();
+    let journal = Open::create(&logs[0], Limits::of(kind_of(&logs[0]), 0, 0)).unwrap();
     let mut record_bytes = 0;
     for round in 0..rounds {
         let (before, from) = (plain.size_bytes(), plain.log_end_offset());
