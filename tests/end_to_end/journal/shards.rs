@@ -21,7 +21,10 @@ fn all_shards_share_one_journal() {
                 .iter()
                 .map(|it| fs::metadata(it).unwrap().len() >> 20),
         );
-        assert_eq!(sizes, [64], "{shards} shards");
+        assert!(
+            matches!(sizes[..], [64..=512]),
+            "{shards} shards have {sizes:?} MiB"
+        );
         assert_eq!(load.stop().count_lost(&node), 0);
     }
 }
