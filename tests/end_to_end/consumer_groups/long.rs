@@ -85,6 +85,22 @@ fn topic_id(connection: &mut Connection) -> Vec<u8> {
     response.rest()[at.unwrap() + TOPIC.len()..][..16].to_vec()
 }
 
+/// Sorts each list of partitions that follows the topic's id. Kafka lists them in an order that differs between its starts.
+fn with_sorted_partitions(bytes: &[u8], topic_id: &[u8]) -> Vec<u8> {
+    let mut sorted = bytes.to_vec();
+    let places = bytes.windows(topic_id.len() + 1).enumerate();
+    for (at, head) in places.filter(|(_, it)| it.starts_with(topic_id)) {
+        let count = usize::from(head[topic_id.len()]).saturating_sub(1);
+        let (numbers, _) = sorted[at + head.len()..].as_chunks_mut::<4>();
+        if let Some(list) = numbers.get_mut(..count)
+            && list.iter().all(|it| it.starts_with(&[0; 3]))
+        {
+            list.sort_unstable();
+        }
+    }
+    sorted
+}
+
 /// The responses and then the records, without the topic's id, hashes and times.
 fn transcript(node: &Node) -> Vec<String> {
     let mut connection = node.connect();
@@ -126,7 +142,7 @@ fn transcript(node: &Node) -> Vec<String> {
         beat("s2", -1, &[]),
     ];
     let shown = |bytes: &[u8]| {
-        bytes
+        with_sorted_partitions(bytes, &id)
             .escape_ascii()
             .to_string()
             .replace(&id.escape_ascii().to_string(), "<id>")
