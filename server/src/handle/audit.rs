@@ -31,8 +31,12 @@ use protocol::ids::Uuid;
 use protocol::messages::header::ResponseHeader;
 use protocol::wire::{DecodeError, WireDecoder};
 
-/// The memory for the arrays of a request, and at least for those of its response.
-const DECODED_BYTES_MAX: usize = 8 << 20;
+/// The memory for the arrays of a request, which is enough for 50,000 partitions. The shard's heap keeps what the handler has
+/// freed, so this adds to it, and the sum must stay within the memory of one request.
+const REQUEST_BYTES_MAX: usize = 3 << 20;
+/// The memory for the arrays of a response, which grows with its size.
+const RESPONSE_BYTES_MIN: usize = 1 << 20;
+const RESPONSE_BYTES_MAX: usize = 24 << 20;
 /// The lines of one request about changes that were or may have been made, and about failures.
 const MADE_MAX: usize = 10_000;
 const FAILED_MAX: usize = 100;
@@ -148,10 +152,10 @@ impl<'a> Exchange<'a> {
         request: Decode<'a, Q>,
         response: Decode<'a, R>,
     ) -> Result<(Q, R), DecodeError> {
-        let mut decoder = WireDecoder::with_budget(self.request, DECODED_BYTES_MAX);
+        let mut decoder = WireDecoder::with_budget(self.request, REQUEST_BYTES_MAX);
         let request = request(&mut decoder, self.version)?;
         // A response to CreateTopics has all settings of each topic.
-        let budget = DECODED_BYTES_MAX + 2 * self.response.len().min(DECODED_BYTES_MAX);
+        let budget = (RESPONSE_BYTES_MIN + 2 * self.response.len()).min(RESPONSE_BYTES_MAX);
         let mut decoder = WireDecoder::with_budget(self.response, budget);
         let header_version = self.api.spec().response_header_version(self.version);
         ResponseHeader::decode(&mut decoder, header_version)?;
