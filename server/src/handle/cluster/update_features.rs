@@ -20,11 +20,14 @@ const ALL_OR_NONE_SINCE: i16 = 2;
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(UpdateFeaturesRequest::decode)?;
     let mode = execution_mode(body.validate_only);
-    let updates = body.feature_updates.iter().map(|update| FeatureUpdate {
-        feature: update.feature.to_string(),
-        level: update.max_version_level,
-        upgrade_type: FeatureUpgradeType::from_wire(update.upgrade_type),
-    });
+    let updates = body
+        .feature_updates
+        .into_iter()
+        .map(|update| FeatureUpdate {
+            feature: update.feature.into_owned(),
+            level: update.max_version_level,
+            upgrade_type: FeatureUpgradeType::from_wire(update.upgrade_type),
+        });
     let version = request.version();
     let scope = match version {
         ALL_OR_NONE_SINCE.. => FeatureUpdateScope::AllOrNone,
