@@ -12,6 +12,7 @@ const OTHER_THREADS_MAX: usize = 80;
 
 #[test]
 fn all_shards_share_one_journal() {
+    let cores = u64::from(rustix::thread::sched_getaffinity(None).unwrap().count());
     for shards in ["16", "64"] {
         let node = start(with_shards(shards), SYNCED);
         let load = Load::start(&node, &node.log_directory());
@@ -22,7 +23,7 @@ fn all_shards_share_one_journal() {
                 .map(|it| fs::metadata(it).unwrap().len() >> 20),
         );
         assert!(
-            matches!(sizes[..], [64..=512]),
+            matches!(sizes[..], [mib] if (64..=64 * cores.min(8)).contains(&mib)),
             "{shards} shards have {sizes:?} MiB"
         );
         assert_eq!(load.stop().count_lost(&node), 0);
