@@ -59,7 +59,7 @@ fn cases(log_directory: &Path, (token, hmac): (&str, &[u8])) -> Vec<Case> {
         (91, FLEXIBLE, share_topic().count(1).i32(0).i64(3).tags().tags(), "queue topic t, partitions 0=3 "),
         (92, FLEXIBLE, share_topic().tags(), "queue topics t "),
         (21, 0, one("t").i32(1).i32(0).i64(-1).i32(TIMEOUT_MS), "t partitions 0 all SUCCESS"),
-        (22, 0, new().i16(-1).i32(TIMEOUT_MS), "1 epoch=0 SUCCESS"),
+        (22, 0, new().i16(-1).i32(TIMEOUT_MS), "{producer} epoch=0 SUCCESS"),
         (27, 0, new().i32(1).i64(7).i16(0).i8(0).raw(&one("t").0).i32(1).i32(0).i32(0), "t abort for producer 7, partitions 0 SUCCESS"),
         (34, 0, one(directory).raw(&one("t").0).i32(1).i32(0), &format!("t to {directory}, partitions 0 SUCCESS")),
         (43, 1, new().i8(1).raw(&one("absent").0).i32(1).i32(0).i32(TIMEOUT_MS), "absent unclean, partitions 0 UNKNOWN_TOPIC_OR_PARTITION"),
@@ -126,13 +126,18 @@ fn assert_each_api_gets_a_line(node: &Node, audit: &Audit) {
     let apis = audited_apis(node);
     let mut untested = BTreeSet::from_iter(apis.iter().map(|(_, name, _)| name));
     assert!(untested.len() >= 20, "{untested:?}");
-    for (api, version, body, expected) in cases(&node.log_directory(), (&token, &hmac)) {
+    for (api, version, body, mut expected) in cases(&node.log_directory(), (&token, &hmac)) {
         let Some((_, name, action)) = apis.iter().find(|(key, ..)| *key == api) else {
             continue;
         };
-        match version {
-            FLEXIBLE => drop(alice.ask_flexible(api, 0, &body).unwrap()),
-            _ => drop(alice.ask(api, version, &body)),
+        let mut response = match version {
+            FLEXIBLE => alice.ask_flexible(api, 0, &body).unwrap(),
+            _ => alice.ask(api, version, &body),
+        };
+        if api == INIT_PRODUCER_ID {
+            // With ZooKeeper each shard has its own block of ids.
+            let _throttle_and_error = (response.i32(), response.i16());
+            expected = expected.replace("{producer}", &response.i64().to_string());
         }
         let found = reach(&format!("{name} has a line"), SOON, || {
             let lines = audit.lines(action).into_iter();
