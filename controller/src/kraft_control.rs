@@ -6,6 +6,7 @@
 
 pub mod activation;
 pub mod alter_partition;
+pub mod balancer;
 pub mod demotions;
 pub mod heartbeat;
 pub mod leaderless;

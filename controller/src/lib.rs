@@ -5,7 +5,7 @@
 //! [`elect_leaders`], [`reassignments`] and [`unregister_broker`]).
 //! The caller commits the records to the metadata log, applies them to the image, and then sends the
 //! response. A broker in ZooKeeper mode applies what its controller publishes ([`zk_broker`]).
-//! [`kraft_control`] has what only the active controller of a KRaft quorum decides.
+//! [`kraft_control`] has what only the active controller of a KRaft quorum decides. [`balance`] plans moves of replicas.
 //!
 //! `zookeeper` reads and writes the metadata of a Kafka cluster with ZooKeeper; [`zk_control`]
 //! decides as the controller of such a cluster, which includes every leader fail-over. All kinds of controller
@@ -17,6 +17,7 @@
 pub mod acls;
 pub mod adopt_logs;
 pub mod alter_configs;
+pub mod balance;
 mod client_metrics;
 pub mod config_source;
 pub mod cordons;

@@ -60,7 +60,7 @@ pub fn reassign_with(
     within_limit(records, outcome)
 }
 
-fn reassign_one(
+pub(crate) fn reassign_one(
     image: &MetadataImage,
     name: &str,
     index: i32,

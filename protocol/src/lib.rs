@@ -5,6 +5,7 @@
 //! network and are not trusted: decoding a frame allocates at most a small multiple of its size.
 
 pub mod api;
+pub mod balancer;
 pub mod base64;
 pub mod batch;
 pub mod checksum;

@@ -2,6 +2,7 @@
 //! log directories; the expiry of delegation tokens; and the counts of the audit log.
 
 pub(crate) mod audit_minutes;
+pub(crate) mod balance;
 pub(crate) mod busy_logs;
 pub(crate) mod checkpoints;
 pub(crate) mod cleaner;

@@ -257,6 +257,7 @@ impl MetadataImage {
             elr: listed(&record.eligible_leader_replicas),
             last_eligible_leaders: listed(&record.last_known_elr),
             restored_end: Some(Offset(record.chiplog_restored_end)).filter(|it| it.0 > 0),
+            move_rate: record.chiplog_move_rate.unsigned_abs(),
         };
         let index = PartitionIndex(record.partition_id);
         self.put_partition(record.topic_id, index, partition)
@@ -280,6 +281,15 @@ impl MetadataImage {
         change(&mut next.isr, &record.isr);
         change(&mut next.removing, &record.removing_replicas);
         change(&mut next.adding, &record.adding_replicas);
+        // A move ends with its reassignment, whichever controller completes, cancels or replaces that.
+        let lists = [
+            &record.replicas,
+            &record.removing_replicas,
+            &record.adding_replicas,
+        ];
+        if record.chiplog_move_rate != 0 || lists.iter().any(|it| it.is_some()) {
+            next.move_rate = record.chiplog_move_rate.unsigned_abs();
+        }
         // A controller of Kafka does not maintain chiplog's lists, so its change ends them.
         let may_outdate =
             record.isr.is_some() || record.replicas.is_some() || record.leader != NO_LEADER_CHANGE;

@@ -98,5 +98,6 @@ pub(crate) fn partition_record(
         chiplog_eligible: unless_empty(&partition.eligible_leaders),
         chiplog_unclean: raw_ids(&partition.unclean),
         chiplog_restored_end: partition.restored_end.map_or(0, |it| it.0),
+        chiplog_move_rate: partition.move_rate.cast_signed(),
     })
 }

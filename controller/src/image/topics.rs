@@ -62,6 +62,8 @@ pub struct PartitionImage {
     pub last_eligible_leaders: Vec<BrokerId>,
     /// The end of the records in the bucket from which the partition was restored.
     pub restored_end: Option<Offset>,
+    /// What each added replica may copy in a second, if the reassignment is a move of the balancer; otherwise 0.
+    pub move_rate: u64,
 }
 
 impl PartitionImage {

@@ -28,15 +28,19 @@ pub fn elect_preferred_leaders(
     image: &MetadataImage,
     demoted: Option<BrokerId>,
 ) -> Vec<MetadataRecord> {
-    let elected = partitions(image).filter_map(|(topic, index, now)| {
-        if [now.leader, demoted].contains(&now.replicas.first().copied()) {
-            return None;
-        }
-        let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
-        target.leader = Some(target.choose(ElectionStrategy::Preferred, image, now)?);
-        target.record(image, topic.id, index, now)
-    });
+    let misled = partitions(image)
+        .filter(|(.., now)| ![now.leader, demoted].contains(&now.replicas.first().copied()));
+    let elected = misled.filter_map(|it| elect_preferred_leader(image, it));
     elected.take(PREFERRED_ELECTIONS_MAX).collect()
+}
+
+pub(super) fn elect_preferred_leader(
+    image: &MetadataImage,
+    (topic, index, now): PartitionOfTopic<'_>,
+) -> Option<MetadataRecord> {
+    let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
+    target.leader = Some(target.choose(ElectionStrategy::Preferred, image, now)?);
+    target.record(image, topic.id, index, now)
 }
 
 /// Moves the leaderships of `broker` to other in-sync replicas, where there are any. The ISRs stay as they are.

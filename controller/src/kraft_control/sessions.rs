@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
 use protocol::messages::broker_registration::BrokerRegistrationRequest;
 
+use super::balancer;
 use super::demotions::Demotions;
 use super::leadership::PartitionOfTopic;
 use super::{SessionSettings, Suspicions};
@@ -25,6 +26,10 @@ pub struct KraftBrokerSessions {
     pub suspicions: Suspicions,
     /// Which broker is too slow to be in sync.
     pub demotions: Demotions,
+    /// What the balancer gets.
+    pub load_reports: balancer::Reports,
+    /// What it has last found.
+    pub balancer_status: protocol::balancer::Status,
     /// `broker.session.timeout.ms`.
     timeout: Duration,
     activated_at: Instant,
@@ -62,6 +67,8 @@ impl KraftBrokerSessions {
         Self {
             suspicions: Suspicions::new(settings),
             demotions: Demotions::default(),
+            load_reports: balancer::Reports::default(),
+            balancer_status: protocol::balancer::Status::default(),
             timeout: settings.timeout,
             activated_at: now,
             first_session_at: now,

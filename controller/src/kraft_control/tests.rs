@@ -1,5 +1,6 @@
 //! Tests of the active controller's decisions, and the controller with a log in memory that they share.
 
+mod balancer;
 mod brokers;
 mod cordons;
 mod demotions;

@@ -75,6 +75,7 @@ fn assigned_partition(state: &LeaderAndIsrPartitionState<'_>) -> ReceivedLeaderA
             elr: Vec::new(),
             last_eligible_leaders: Vec::new(),
             restored_end: None,
+            move_rate: 0,
         },
         is_new: state.is_new,
     }

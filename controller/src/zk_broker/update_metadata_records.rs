@@ -219,6 +219,7 @@ fn published(state: &UpdateMetadataPartitionState<'_>) -> Option<PartitionImage>
         elr: Vec::new(),
         last_eligible_leaders: Vec::new(),
         restored_end: None,
+        move_rate: 0,
     })
 }
 

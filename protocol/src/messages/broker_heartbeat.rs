@@ -51,6 +51,12 @@ pub struct BrokerHeartbeatRequest {
     pub chiplog_delay_us: i32,
     /// Versions 0 to 2 as tag 10011.
     pub chiplog_others_delay_us: i32,
+    /// Versions 0 to 2 as tag 10012.
+    pub chiplog_balance_rate: i64,
+    /// Versions 0 to 2 as tag 10013.
+    pub chiplog_balance_wait_ms: i64,
+    /// Versions 0 to 2 as tag 10014.
+    pub chiplog_disks: Vec<ChiplogDisk>,
 }
 
 impl Default for BrokerHeartbeatRequest {
@@ -75,6 +81,9 @@ impl Default for BrokerHeartbeatRequest {
             chiplog_demoted: -1,
             chiplog_delay_us: 0,
             chiplog_others_delay_us: 0,
+            chiplog_balance_rate: 0,
+            chiplog_balance_wait_ms: 0,
+            chiplog_disks: Vec::new(),
         }
     }
 }
@@ -127,6 +136,9 @@ impl BrokerHeartbeatRequest {
         let mut chiplog_demoted = -1;
         let mut chiplog_delay_us = 0;
         let mut chiplog_others_delay_us = 0;
+        let mut chiplog_balance_rate = 0;
+        let mut chiplog_balance_wait_ms = 0;
+        let mut chiplog_disks = Vec::new();
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
@@ -146,6 +158,9 @@ impl BrokerHeartbeatRequest {
                 10009 => chiplog_demoted = d.i32(),
                 10010 => chiplog_delay_us = d.i32(),
                 10011 => chiplog_others_delay_us = d.i32(),
+                10012 => chiplog_balance_rate = d.i64(),
+                10013 => chiplog_balance_wait_ms = d.i64(),
+                10014 => chiplog_disks = d.array(34, version, ChiplogDisk::read),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -169,6 +184,9 @@ impl BrokerHeartbeatRequest {
             chiplog_demoted,
             chiplog_delay_us,
             chiplog_others_delay_us,
+            chiplog_balance_rate,
+            chiplog_balance_wait_ms,
+            chiplog_disks,
         }
     }
 
@@ -258,6 +276,21 @@ impl BrokerHeartbeatRequest {
             if self.chiplog_others_delay_us != 0 {
                 let tag = e.begin_tag(&mut tags, 10011);
                 e.i32(self.chiplog_others_delay_us);
+                e.end_tag(tag);
+            }
+            if self.chiplog_balance_rate != 0 {
+                let tag = e.begin_tag(&mut tags, 10012);
+                e.i64(self.chiplog_balance_rate);
+                e.end_tag(tag);
+            }
+            if self.chiplog_balance_wait_ms != 0 {
+                let tag = e.begin_tag(&mut tags, 10013);
+                e.i64(self.chiplog_balance_wait_ms);
+                e.end_tag(tag);
+            }
+            if !self.chiplog_disks.is_empty() {
+                let tag = e.begin_tag(&mut tags, 10014);
+                e.array(&self.chiplog_disks, version, ChiplogDisk::write);
                 e.end_tag(tag);
             }
             e.end_tags(tags);
@@ -381,6 +414,85 @@ impl ChiplogFollower {
     }
 }
 
+/// Part of `BrokerHeartbeatRequest`, versions 0 and up.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct ChiplogDisk {
+    /// Versions 0 to 2.
+    pub directory_id: Uuid,
+    /// Versions 0 to 2.
+    pub total_bytes: i64,
+    /// Versions 0 to 2.
+    pub usable_bytes: i64,
+    /// Versions 0 to 2.
+    pub logs: Vec<ChiplogLog>,
+}
+
+impl ChiplogDisk {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
+        let directory_id = d.uuid();
+        let total_bytes = d.i64();
+        let usable_bytes = d.i64();
+        let logs = d.array(45, version, ChiplogLog::read);
+        d.skip_tags();
+        Self {
+            directory_id,
+            total_bytes,
+            usable_bytes,
+            logs,
+        }
+    }
+
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
+        e.uuid(self.directory_id);
+        e.i64(self.total_bytes);
+        e.i64(self.usable_bytes);
+        e.array(&self.logs, version, ChiplogLog::write);
+        e.no_tags();
+    }
+}
+
+/// Part of `BrokerHeartbeatRequest`, versions 0 and up.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct ChiplogLog {
+    /// Versions 0 to 2.
+    pub topic_id: Uuid,
+    /// Versions 0 to 2.
+    pub partition_index: i32,
+    /// Versions 0 to 2.
+    pub bytes: i64,
+    /// Versions 0 to 2.
+    pub bytes_in: i64,
+    /// Versions 0 to 2.
+    pub bytes_out: i64,
+}
+
+impl ChiplogLog {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
+        let topic_id = d.uuid();
+        let partition_index = d.i32();
+        let bytes = d.i64();
+        let bytes_in = d.i64();
+        let bytes_out = d.i64();
+        d.skip_tags();
+        Self {
+            topic_id,
+            partition_index,
+            bytes,
+            bytes_in,
+            bytes_out,
+        }
+    }
+
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
+        e.uuid(self.topic_id);
+        e.i32(self.partition_index);
+        e.i64(self.bytes);
+        e.i64(self.bytes_in);
+        e.i64(self.bytes_out);
+        e.no_tags();
+    }
+}
+
 /// The response of API 63, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct BrokerHeartbeatResponse {
@@ -402,6 +514,12 @@ pub struct BrokerHeartbeatResponse {
     pub chiplog_delay_us: i32,
     /// Versions 0 to 2 as tag 10011.
     pub chiplog_others_delay_us: i32,
+    /// Versions 0 to 2 as tag 10013.
+    pub chiplog_balancer: i8,
+    /// Versions 0 to 2 as tag 10014.
+    pub chiplog_moves_left: i32,
+    /// Versions 0 to 2 as tag 10015.
+    pub chiplog_bytes_left: i64,
 }
 
 impl Default for BrokerHeartbeatResponse {
@@ -416,6 +534,9 @@ impl Default for BrokerHeartbeatResponse {
             chiplog_demoted: -1,
             chiplog_delay_us: 0,
             chiplog_others_delay_us: 0,
+            chiplog_balancer: 0,
+            chiplog_moves_left: 0,
+            chiplog_bytes_left: 0,
         }
     }
 }
@@ -458,6 +579,9 @@ impl BrokerHeartbeatResponse {
         let mut chiplog_demoted = -1;
         let mut chiplog_delay_us = 0;
         let mut chiplog_others_delay_us = 0;
+        let mut chiplog_balancer = 0;
+        let mut chiplog_moves_left = 0;
+        let mut chiplog_bytes_left = 0;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
@@ -465,6 +589,9 @@ impl BrokerHeartbeatResponse {
                 10009 => chiplog_demoted = d.i32(),
                 10010 => chiplog_delay_us = d.i32(),
                 10011 => chiplog_others_delay_us = d.i32(),
+                10013 => chiplog_balancer = d.i8(),
+                10014 => chiplog_moves_left = d.i32(),
+                10015 => chiplog_bytes_left = d.i64(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -478,6 +605,9 @@ impl BrokerHeartbeatResponse {
             chiplog_demoted,
             chiplog_delay_us,
             chiplog_others_delay_us,
+            chiplog_balancer,
+            chiplog_moves_left,
+            chiplog_bytes_left,
         }
     }
 
@@ -508,6 +638,21 @@ impl BrokerHeartbeatResponse {
             if self.chiplog_others_delay_us != 0 {
                 let tag = e.begin_tag(&mut tags, 10011);
                 e.i32(self.chiplog_others_delay_us);
+                e.end_tag(tag);
+            }
+            if self.chiplog_balancer != 0 {
+                let tag = e.begin_tag(&mut tags, 10013);
+                e.i8(self.chiplog_balancer);
+                e.end_tag(tag);
+            }
+            if self.chiplog_moves_left != 0 {
+                let tag = e.begin_tag(&mut tags, 10014);
+                e.i32(self.chiplog_moves_left);
+                e.end_tag(tag);
+            }
+            if self.chiplog_bytes_left != 0 {
+                let tag = e.begin_tag(&mut tags, 10015);
+                e.i64(self.chiplog_bytes_left);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

@@ -143,6 +143,12 @@ pub struct DescribeClusterResponse<'a> {
     pub chiplog_others_delay_us: i32,
     /// Versions 0 to 2 as tag 10012.
     pub chiplog_report: Cow<'a, [u8]>,
+    /// Versions 0 to 2 as tag 10013.
+    pub chiplog_balancer: i8,
+    /// Versions 0 to 2 as tag 10014.
+    pub chiplog_moves_left: i32,
+    /// Versions 0 to 2 as tag 10015.
+    pub chiplog_bytes_left: i64,
 }
 
 impl Default for DescribeClusterResponse<'_> {
@@ -160,6 +166,9 @@ impl Default for DescribeClusterResponse<'_> {
             chiplog_delay_us: 0,
             chiplog_others_delay_us: 0,
             chiplog_report: Cow::default(),
+            chiplog_balancer: 0,
+            chiplog_moves_left: 0,
+            chiplog_bytes_left: 0,
         }
     }
 }
@@ -214,6 +223,9 @@ impl<'a> DescribeClusterResponse<'a> {
             chiplog_delay_us: self.chiplog_delay_us,
             chiplog_others_delay_us: self.chiplog_others_delay_us,
             chiplog_report: owned::bytes(self.chiplog_report),
+            chiplog_balancer: self.chiplog_balancer,
+            chiplog_moves_left: self.chiplog_moves_left,
+            chiplog_bytes_left: self.chiplog_bytes_left,
         }
     }
 
@@ -230,6 +242,9 @@ impl<'a> DescribeClusterResponse<'a> {
         let mut chiplog_delay_us = 0;
         let mut chiplog_others_delay_us = 0;
         let mut chiplog_report = Cow::default();
+        let mut chiplog_balancer = 0;
+        let mut chiplog_moves_left = 0;
+        let mut chiplog_bytes_left = 0;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
@@ -237,6 +252,9 @@ impl<'a> DescribeClusterResponse<'a> {
                 10010 => chiplog_delay_us = d.i32(),
                 10011 => chiplog_others_delay_us = d.i32(),
                 10012 => chiplog_report = d.bytes(),
+                10013 => chiplog_balancer = d.i8(),
+                10014 => chiplog_moves_left = d.i32(),
+                10015 => chiplog_bytes_left = d.i64(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -253,6 +271,9 @@ impl<'a> DescribeClusterResponse<'a> {
             chiplog_delay_us,
             chiplog_others_delay_us,
             chiplog_report,
+            chiplog_balancer,
+            chiplog_moves_left,
+            chiplog_bytes_left,
         }
     }
 
@@ -290,6 +311,21 @@ impl<'a> DescribeClusterResponse<'a> {
             if !self.chiplog_report.is_empty() {
                 let tag = e.begin_tag(&mut tags, 10012);
                 e.bytes(&self.chiplog_report);
+                e.end_tag(tag);
+            }
+            if self.chiplog_balancer != 0 {
+                let tag = e.begin_tag(&mut tags, 10013);
+                e.i8(self.chiplog_balancer);
+                e.end_tag(tag);
+            }
+            if self.chiplog_moves_left != 0 {
+                let tag = e.begin_tag(&mut tags, 10014);
+                e.i32(self.chiplog_moves_left);
+                e.end_tag(tag);
+            }
+            if self.chiplog_bytes_left != 0 {
+                let tag = e.begin_tag(&mut tags, 10015);
+                e.i64(self.chiplog_bytes_left);
                 e.end_tag(tag);
             }
             e.end_tags(tags);
@@ -334,6 +370,21 @@ impl<'a> DescribeClusterResponse<'a> {
             if !self.chiplog_report.is_empty() {
                 let tag = e.begin_tag(&mut tags, 10012);
                 e.bytes(&self.chiplog_report);
+                e.end_tag(tag);
+            }
+            if self.chiplog_balancer != 0 {
+                let tag = e.begin_tag(&mut tags, 10013);
+                e.i8(self.chiplog_balancer);
+                e.end_tag(tag);
+            }
+            if self.chiplog_moves_left != 0 {
+                let tag = e.begin_tag(&mut tags, 10014);
+                e.i32(self.chiplog_moves_left);
+                e.end_tag(tag);
+            }
+            if self.chiplog_bytes_left != 0 {
+                let tag = e.begin_tag(&mut tags, 10015);
+                e.i64(self.chiplog_bytes_left);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

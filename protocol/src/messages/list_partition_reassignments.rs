@@ -286,6 +286,8 @@ pub struct OngoingPartitionReassignment {
     pub adding_replicas: Vec<i32>,
     /// Version 0.
     pub removing_replicas: Vec<i32>,
+    /// Versions 0 as tag 10003.
+    pub chiplog_move_rate: i64,
 }
 
 impl OngoingPartitionReassignment {
@@ -294,12 +296,20 @@ impl OngoingPartitionReassignment {
         let replicas = d.array(4, version, element::read_i32);
         let adding_replicas = d.array(4, version, element::read_i32);
         let removing_replicas = d.array(4, version, element::read_i32);
-        d.skip_tags();
+        let mut chiplog_move_rate = 0;
+        let mut tags = d.tags();
+        while let Some(tag) = d.next_tag(&mut tags) {
+            match tag {
+                10003 => chiplog_move_rate = d.i64(),
+                _ => d.skip_tag(&tags),
+            }
+        }
         Self {
             partition_index,
             replicas,
             adding_replicas,
             removing_replicas,
+            chiplog_move_rate,
         }
     }
 
@@ -309,6 +319,14 @@ impl OngoingPartitionReassignment {
         e.array(&self.replicas, version, element::write_i32);
         e.array(&self.adding_replicas, version, element::write_i32);
         e.array(&self.removing_replicas, version, element::write_i32);
-        e.no_tags();
+        if e.is_flexible() {
+            let mut tags = e.begin_tags();
+            if self.chiplog_move_rate != 0 {
+                let tag = e.begin_tag(&mut tags, 10003);
+                e.i64(self.chiplog_move_rate);
+                e.end_tag(tag);
+            }
+            e.end_tags(tags);
+        }
     }
 }

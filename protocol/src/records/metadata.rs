@@ -455,6 +455,8 @@ pub struct PartitionRecord {
     pub chiplog_unclean: Vec<i32>,
     /// Versions 0 to 2 as tag 10002.
     pub chiplog_restored_end: i64,
+    /// Versions 0 to 2 as tag 10003.
+    pub chiplog_move_rate: i64,
 }
 
 impl Default for PartitionRecord {
@@ -476,6 +478,7 @@ impl Default for PartitionRecord {
             chiplog_eligible: None,
             chiplog_unclean: Vec::new(),
             chiplog_restored_end: 0,
+            chiplog_move_rate: 0,
         }
     }
 }
@@ -529,6 +532,7 @@ impl PartitionRecord {
         let mut chiplog_eligible = None;
         let mut chiplog_unclean = Vec::new();
         let mut chiplog_restored_end = 0;
+        let mut chiplog_move_rate = 0;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
@@ -542,6 +546,7 @@ impl PartitionRecord {
                 10000 => chiplog_eligible = d.nullable_array(4, version, element::read_i32),
                 10001 => chiplog_unclean = d.array(4, version, element::read_i32),
                 10002 => chiplog_restored_end = d.i64(),
+                10003 => chiplog_move_rate = d.i64(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -562,6 +567,7 @@ impl PartitionRecord {
             chiplog_eligible,
             chiplog_unclean,
             chiplog_restored_end,
+            chiplog_move_rate,
         }
     }
 
@@ -624,6 +630,11 @@ impl PartitionRecord {
             if self.chiplog_restored_end != 0 {
                 let tag = e.begin_tag(&mut tags, 10002);
                 e.i64(self.chiplog_restored_end);
+                e.end_tag(tag);
+            }
+            if self.chiplog_move_rate != 0 {
+                let tag = e.begin_tag(&mut tags, 10003);
+                e.i64(self.chiplog_move_rate);
                 e.end_tag(tag);
             }
             e.end_tags(tags);
@@ -745,6 +756,8 @@ pub struct PartitionChangeRecord {
     pub chiplog_eligible: Option<Vec<i32>>,
     /// Versions 0 to 2 as tag 10001.
     pub chiplog_unclean: Vec<i32>,
+    /// Versions 0 to 2 as tag 10003.
+    pub chiplog_move_rate: i64,
 }
 
 impl Default for PartitionChangeRecord {
@@ -763,6 +776,7 @@ impl Default for PartitionChangeRecord {
             last_known_elr: None,
             chiplog_eligible: None,
             chiplog_unclean: Vec::new(),
+            chiplog_move_rate: 0,
         }
     }
 }
@@ -809,6 +823,7 @@ impl PartitionChangeRecord {
         let mut last_known_elr = None;
         let mut chiplog_eligible = None;
         let mut chiplog_unclean = Vec::new();
+        let mut chiplog_move_rate = 0;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
@@ -829,6 +844,7 @@ impl PartitionChangeRecord {
                 }
                 10000 => chiplog_eligible = d.nullable_array(4, version, element::read_i32),
                 10001 => chiplog_unclean = d.array(4, version, element::read_i32),
+                10003 => chiplog_move_rate = d.i64(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -846,6 +862,7 @@ impl PartitionChangeRecord {
             last_known_elr,
             chiplog_eligible,
             chiplog_unclean,
+            chiplog_move_rate,
         }
     }
 
@@ -928,6 +945,11 @@ impl PartitionChangeRecord {
             if !self.chiplog_unclean.is_empty() {
                 let tag = e.begin_tag(&mut tags, 10001);
                 e.array(&self.chiplog_unclean, version, element::write_i32);
+                e.end_tag(tag);
+            }
+            if self.chiplog_move_rate != 0 {
+                let tag = e.begin_tag(&mut tags, 10003);
+                e.i64(self.chiplog_move_rate);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

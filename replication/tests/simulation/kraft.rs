@@ -8,6 +8,7 @@
 
 mod active_controller;
 mod backups;
+mod balancer;
 mod cluster;
 mod comparison;
 mod copies;

@@ -285,7 +285,7 @@ impl Partition {
             log: PartitionLogHolder::new(log),
             role,
             min_insync_replicas,
-            reassignment: Reassignment::of(metadata),
+            reassignment: Reassignment::of(me, metadata),
             live_brokers: Rc::default(),
             demoted: None,
             outside_isr: Some(me).filter(|it| !metadata.isr.contains(it)),

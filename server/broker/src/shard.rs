@@ -193,14 +193,16 @@ impl Shard {
         *self.live.borrow_mut() = live;
         if self.id == METADATA_SHARD {
             self.set_remote_limits();
-            self.report_demotion_setting();
+            self.report_settings();
         }
     }
 
-    /// Lets the heartbeats have the current `chiplog.demote.slow.brokers`.
-    pub fn report_demotion_setting(&self) {
+    /// Lets the heartbeats have the current settings of demotions and of the balancer.
+    pub fn report_settings(&self) {
         if let Some(status) = self.node.kraft_broker() {
-            (status.demotion).set_allowed(self.live.borrow().replication.allows_demotions);
+            let settings = &self.live.borrow().replication;
+            status.demotion.set_allowed(settings.allows_demotions);
+            status.balance.set_settings(settings.balance);
         }
     }
 

@@ -7,9 +7,10 @@
 //!
 //! With the controller role, the `voter` takes the observer's place, on the thread `controller`. The active controller's
 //! decisions are written through `quorum_store`, and `controller_timers` makes those that no request asks for. `demotions` has
-//! the part of each role in taking a slow broker out of the way.
+//! the part of each role in taking a slow broker out of the way, and `balancer` moves replicas.
 
 mod auto_join;
+mod balancer;
 pub mod controller_timers;
 pub mod demotions;
 pub mod describe_voters;

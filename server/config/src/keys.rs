@@ -23,6 +23,7 @@ pub(crate) mod tiered_plugins;
 mod transaction;
 mod zookeeper;
 
+pub use self::chiplog_only::FORMAT_RELEASE_DEFAULT;
 use std::sync::LazyLock;
 
 use protocol::config_key::{ConfigKey, ConfigType, ConfigUpdateMode, ConfigValidator};

@@ -17,6 +17,15 @@ pub enum ReadReplicaSelectionPolicy {
     RackAware,
 }
 
+/// What a broker reports to the controller's balancer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct BalanceSettings {
+    /// `chiplog.balance.bytes.per.second`.
+    pub bytes_per_second: i64,
+    /// `chiplog.balance.wait.ms`.
+    pub wait_ms: i64,
+}
+
 /// What followers, leaders and their connections need.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicationSettings {
@@ -51,6 +60,8 @@ pub struct ReplicationSettings {
     pub follower_throttled_rate: u64,
     /// `chiplog.demote.slow.brokers`.
     pub allows_demotions: bool,
+    /// `None` without `chiplog.balance.enable`.
+    pub balance: Option<BalanceSettings>,
     pub controlled_shutdown_enable: bool,
     /// `controlled.shutdown.max.retries`.
     pub controlled_shutdown_tries_max: usize,
@@ -84,6 +95,10 @@ impl ReplicationSettings {
             leader_throttled_rate: set_at_run_time(values, "leader.replication.throttled.rate"),
             follower_throttled_rate: set_at_run_time(values, "follower.replication.throttled.rate"),
             allows_demotions: values.flag("chiplog.demote.slow.brokers"),
+            balance: (values.flag("chiplog.balance.enable")).then(|| BalanceSettings {
+                bytes_per_second: values.whole("chiplog.balance.bytes.per.second"),
+                wait_ms: values.whole("chiplog.balance.wait.ms"),
+            }),
             controlled_shutdown_enable: values.flag("controlled.shutdown.enable"),
             controlled_shutdown_tries_max: values.count("controlled.shutdown.max.retries"),
             controlled_shutdown_backoff: values.millis("controlled.shutdown.retry.backoff.ms"),

@@ -47,6 +47,8 @@ interface HealthJson {
   demoted: number[];
   /** How long it took to replicate records, and how long the others took. */
   demotion: { delayUs: number; othersDelayUs: number } | null;
+  /** What the controller's balancer is doing, unless it is off. The text continues "The balancer". */
+  balancer: { text: string; needsOperator: boolean } | null;
   /** Topics with an error of tiered storage on this node. */
   failingTiered: string[];
   silentVoters: number[];

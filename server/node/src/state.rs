@@ -1,6 +1,7 @@
 //! The state that all shards of the node share: configuration, identity, log directories and
 //! limits.
 
+pub mod balance;
 pub mod connection_limits;
 pub mod demotion;
 pub mod event_counters;
@@ -246,6 +247,12 @@ impl SharedNodeState {
     /// The demotion that the controller has last named to this broker.
     pub fn demotion(&self) -> Option<Demotion> {
         self.kraft_broker()?.demotion.present()
+    }
+
+    /// What the controller has last said of its balancer.
+    pub fn balancer(&self) -> protocol::balancer::Status {
+        let status = self.kraft_broker().map(|it| it.balance.balancer());
+        status.unwrap_or_default()
     }
 
     /// The node's state as a broker in a KRaft cluster; `None` in the other modes.

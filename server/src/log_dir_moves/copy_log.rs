@@ -171,7 +171,14 @@ async fn copy_until_close(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<()
 
 async fn wait_for_pace(shard: &Rc<Shard>, log_move: &LogDirMove) {
     while !log_move.is_over() {
-        let rate = shard.live().replica_alter_log_dirs_io_max_bytes_per_second;
+        let live = shard.live();
+        let rate = match (
+            live.replica_alter_log_dirs_io_max_bytes_per_second,
+            live.replication.balance,
+        ) {
+            (u64::MAX, Some(balance)) => balance.bytes_per_second.unsigned_abs(),
+            (rate, _) => rate,
+        };
         let wait = move_rate(shard).delay(rate as f64, ring::timer::now());
         if wait.is_zero() {
             return;

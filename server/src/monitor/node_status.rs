@@ -161,6 +161,10 @@ impl NodeStatus for NodeHealthAndMetricsSource {
         self.node()?.demotion()
     }
 
+    fn balancer(&self) -> protocol::balancer::Status {
+        self.node().map(|it| it.balancer()).unwrap_or_default()
+    }
+
     fn set_aside(&self) -> Vec<(TopicPartition, PathBuf, u64)> {
         let Some(directories) = self.node().map(|it| &it.directories) else {
             return Vec::new();

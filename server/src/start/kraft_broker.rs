@@ -390,7 +390,11 @@ pub async fn follow_and_unfence(shard: &Rc<Shard>, kraft: &KraftThreadHandles) {
         shard.clone(),
         status.clone(),
     ));
-    shard.report_demotion_setting();
+    shard.report_settings();
+    ring::spawn(crate::maintenance::balance::measure_forever(
+        shard.clone(),
+        status.clone(),
+    ));
     ring::spawn(cluster::kraft::demotions::follow_forever(
         shard.clone(),
         status.clone(),

@@ -528,6 +528,7 @@ impl Pair {
             elr: Vec::new(),
             last_eligible_leaders: Vec::new(),
             restored_end: None,
+            move_rate: 0,
         }
     }
 

@@ -95,6 +95,9 @@ pub trait NodeStatus: Send + Sync {
     /// The broker that is demoted for being slow, as far as this one knows.
     fn demotion(&self) -> Option<Demotion>;
 
+    /// What the controller's balancer is doing.
+    fn balancer(&self) -> protocol::balancer::Status;
+
     /// Sends a request to ZooKeeper or to the leader of the quorum, which may be silent for `timeout`. Blocks.
     ///
     /// # Errors

@@ -10,6 +10,7 @@ use controller::image::{
     ELR_VERSION, LeaderRecoveryState, METADATA_VERSION, TransactionalMetadataImageReplayer,
 };
 use controller::kraft_control::alter_partition::alter_partitions;
+use controller::kraft_control::balancer::{self, Action, Balancer};
 use controller::kraft_control::demotions::Change;
 use controller::kraft_control::{
     self, KraftBrokerSessions, KraftDecisionContext, SessionSettings, activation, heartbeat,
@@ -51,6 +52,7 @@ pub enum KraftRequest {
     FenceFailed,
     ElectPreferred,
     MoveDemotedLeaders,
+    Balance(Vec<Action>),
     DropOutdatedEligible,
     /// Sets `eligible.leader.replicas.version`.
     SetElr(i16),
@@ -97,6 +99,8 @@ pub struct KraftControllerProcess {
     heard_ms: BTreeMap<BrokerId, u64>,
     queue: VecDeque<(Option<KraftCaller>, KraftRequest)>,
     pub pending: Option<KraftPendingDecision>,
+    pub balancer: Balancer,
+    pub reviewed_at: Instant,
 }
 
 impl KraftControllerProcess {
@@ -109,7 +113,13 @@ impl KraftControllerProcess {
             heard_ms: BTreeMap::new(),
             queue: VecDeque::new(),
             pending: None,
+            balancer: Balancer::new(now),
+            reviewed_at: now,
         }
+    }
+
+    pub fn sessions_while_leading(&self) -> Option<&KraftBrokerSessions> {
+        self.led.map(|_| &self.sessions)
     }
 }
 
@@ -137,6 +147,9 @@ impl KraftCluster {
                 sessions.on_contact(sender, now);
                 controller.heard_ms.insert(id, now_ms);
                 sessions.demotions.on_heartbeat(body, image, now);
+                if !body.chiplog_is_brief {
+                    sessions.load_reports.on_heartbeat(&mut body.clone(), now);
+                }
             }
             let is_served = sender.is_ok() && controller.led.is_some();
             if is_served {
@@ -417,6 +430,7 @@ impl KraftCluster {
                 done(leadership::elect_preferred_leaders(image, demoted))
             }
             KraftRequest::MoveDemotedLeaders => done(sessions.demotions.move_leaderships(image)),
+            KraftRequest::Balance(actions) => done(balancer::decide(image, actions).records),
             KraftRequest::DropOutdatedEligible => done(leaderless::drop_outdated_eligible(image)),
             KraftRequest::SetElr(level) => {
                 let records = vec![level_record(ELR_VERSION, *level)];

@@ -6,9 +6,11 @@ use std::ops::Range;
 
 use controller::fail_over::Evidence;
 use controller::{MetadataImage, reassignments};
+use protocol::balancer;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 
 use super::active_controller::{KraftControllerProcess, KraftRequest};
+use super::balancer::Balancing;
 use super::lifecycle::KraftBrokerProcess;
 use super::metadata::{KraftImageHistory, KraftMetadataReader};
 use super::network::{KraftEvent, KraftNetwork};
@@ -64,11 +66,17 @@ pub enum KraftCoverage {
     Demoted,
     /// A follower had records that its leader had not synced.
     FollowerAhead,
+    /// The balancer has moved a replica while all brokers ran.
+    Balanced,
+    /// It has moved one of a broker that was gone.
+    BrokerReplaced,
 }
 
 impl KraftCoverage {
     /// What the random schedules of the standard check must reach.
-    pub const EXPECTED: [Self; 25] = [
+    pub const EXPECTED: [Self; 27] = [
+        Self::Balanced,
+        Self::BrokerReplaced,
         Self::Demoted,
         Self::FollowerAhead,
         Self::AcknowledgedAlone,
@@ -148,6 +156,9 @@ pub struct KraftCluster {
     pub demotions: Vec<BrokerId>,
     /// `flush.messages=1`: a leader offers a record at once, and has synced it at its next tick.
     pub syncs_writes: bool,
+    pub balancing: Balancing,
+    /// That of the last review.
+    pub balancer_state: balancer::State,
 }
 
 pub fn id_of(node: usize) -> BrokerId {
@@ -182,6 +193,8 @@ impl KraftCluster {
             slow: None,
             demotions: Vec::new(),
             syncs_writes: false,
+            balancing: Balancing::Off,
+            balancer_state: balancer::State::Off,
         }
     }
 
@@ -231,6 +244,9 @@ impl KraftCluster {
     pub fn end_faults(&mut self) {
         // A demotion would last for longer than a cluster may take to recover.
         (self.slow, self.allows_demotions) = (None, false);
+        if self.balancing == Balancing::Disturbed {
+            self.balancing = Balancing::Steady;
+        }
         let network = &mut self.quorum.network;
         network.cuts.clear();
         network.lossy = None;
@@ -378,6 +394,7 @@ impl KraftCluster {
         }
         self.check_sessions(node);
         self.review_demotions(node);
+        self.review_balance(node);
         self.repair_disk(node);
         let delay_ms = 1 + self.quorum.rng.below(TICK_MS_MAX);
         self.schedule(delay_ms, KraftEvent::Tick(node, run));

@@ -105,7 +105,10 @@ impl KraftCluster {
                 chiplog_min_insync_replicas: 1,
                 chiplog_log_ends: self.awaited_log_ends(node),
                 chiplog_early_fencing: self.early_fencing(node).code(),
-                ..self.report_of_followers(node)
+                ..{
+                    let others = self.report_of_followers(node);
+                    self.report_of_disks(node, others)
+                }
             }),
         };
         self.call_controller(node, number, request);

@@ -5,6 +5,7 @@ use controller::replica_directories::AssignedDirectory;
 use test_rng::Rng;
 
 use super::active_controller::{KraftRequest, SESSION_MS};
+use super::balancer::Balancing;
 use super::cluster::{
     KraftCluster, KraftClusterOptions, KraftCoverage, PARTITIONS, REPLICAS, TOPIC, id_of,
 };
@@ -32,6 +33,9 @@ pub fn play(seed: u64, printing: StepPrinting) -> KraftCluster {
     cluster.allows_unclean = seed.is_multiple_of(3);
     cluster.acks_1_percent = if seed.is_multiple_of(7) { 10 } else { 0 };
     cluster.syncs_writes = seed % 5 == 1;
+    if seed % 11 < 4 {
+        cluster.balancing = Balancing::Disturbed;
+    }
     if seed % 4 == 2 {
         cluster.try_to_demote(cluster.any_broker(&mut rng));
     }
@@ -57,6 +61,7 @@ pub fn play(seed: u64, printing: StepPrinting) -> KraftCluster {
     cluster.converge();
     cluster.require_progress_after_outage(cluster.any_broker(&mut rng), &mut rng);
     cluster.converge();
+    cluster.require_rest();
     if cluster
         .quorum
         .seen

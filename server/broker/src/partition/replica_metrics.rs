@@ -1,7 +1,7 @@
 //! Copies the numbers of one replica for the node's metrics.
 
 use controller::image::PartitionImage;
-use protocol::ids::Offset;
+use protocol::ids::{BrokerId, Offset};
 
 use super::Partition;
 
@@ -40,13 +40,19 @@ pub struct LeaderIsrMetrics {
 pub struct Reassignment {
     adding: usize,
     pub is_in_progress: bool,
+    /// [`PartitionImage::move_rate`] if this replica is being added; otherwise 0.
+    pub(super) move_rate: u64,
 }
 
 impl Reassignment {
-    pub(super) fn of(metadata: &PartitionImage) -> Reassignment {
+    pub(super) fn of(me: BrokerId, metadata: &PartitionImage) -> Reassignment {
         Reassignment {
             adding: metadata.adding.len(),
             is_in_progress: !metadata.adding.is_empty() || !metadata.removing.is_empty(),
+            move_rate: match metadata.adding.contains(&me) {
+                true => metadata.move_rate,
+                false => 0,
+            },
         }
     }
 }
@@ -122,6 +128,7 @@ mod tests {
                 replicas,
                 min_insync_replicas,
                 reassignment: Reassignment {
+                    move_rate: 0,
                     adding,
                     is_in_progress,
                 },

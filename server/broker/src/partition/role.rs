@@ -117,7 +117,7 @@ impl Partition {
         }
         self.state.borrow_mut().outside_isr = Some(me).filter(|it| !metadata.isr.contains(it));
         if metadata.leader_epoch == epoch {
-            self.state.borrow_mut().reassignment = Reassignment::of(metadata);
+            self.state.borrow_mut().reassignment = Reassignment::of(me, metadata);
             let live_brokers = self.state.borrow().live_brokers.clone();
             let demoted = self.state.borrow().demoted_replica();
             self.on_replica_progress(|leader| {
@@ -256,7 +256,7 @@ impl PartitionState {
             durable_acks,
             min_insync,
         );
-        self.reassignment = Reassignment::of(metadata);
+        self.reassignment = Reassignment::of(me, metadata);
         if let Some(leader) = next.leader_mut() {
             update_live_brokers(leader, &self.live_brokers);
             leader.on_demotion(self.demoted_replica());

@@ -90,6 +90,7 @@ fn metadata(epoch: i32, leader: BrokerId, isr: &[BrokerId]) -> image::PartitionI
         elr: Vec::new(),
         last_eligible_leaders: Vec::new(),
         restored_end: None,
+        move_rate: 0,
     }
 }
 

@@ -47,6 +47,12 @@ impl Partition {
         self.state.borrow().throttled.following && self.is_catching_up() && !self.is_demoted()
     }
 
+    /// What this replica may fetch in a second, while it catches up in a move of the balancer.
+    pub fn move_rate(&self) -> Option<u64> {
+        let rate = self.state.borrow().reassignment.move_rate;
+        (rate > 0 && self.is_catching_up()).then_some(rate)
+    }
+
     /// Whether this is a follower that lacked committed records after its last fetch.
     pub fn is_catching_up(&self) -> bool {
         matches!(&self.state.borrow().role, ReplicaRole::Following(it) if !it.is_caught_up())

@@ -135,7 +135,10 @@ impl AppendOutcomes for FollowedPartition {
         }
         ShardCounterKind::ReplicationBytesIn.add(result.map_or(0, |()| bytes as u64));
         if let Some(replicas) = self.replicas.upgrade() {
-            replicas.end_work(&self, result);
+            match result.ok().and_then(|()| self.pause_after(bytes)) {
+                Some(pause) => replicas.begin(&self, pause),
+                None => replicas.end_work(&self, result),
+            }
         }
     }
 }

@@ -6,11 +6,15 @@ use std::time::{Duration, Instant};
 
 use protocol::ids::LeaderEpoch;
 use replication::FollowerFetchPosition;
+use ring::rate_limiter::RateLimiter;
 
 use crate::outbound::backoff::RetryBackoff;
 use crate::partition::Partition;
 use crate::partition::append_as_follower::LeaderOffsets;
 use crate::replica_fetcher::replicas::Replicas;
+
+/// A move may be this far ahead of its rate, so that the time of its fetches is not added to its pauses.
+const MOVE_AHEAD: Duration = Duration::from_millis(100);
 
 /// A partition that this node follows, on the shard that owns it.
 pub struct FollowedPartition {
@@ -26,6 +30,8 @@ pub struct FollowedPartition {
     pub leader_offsets: Cell<(LeaderOffsets, LeaderEpoch)>,
     /// The records below that which the log lacked after the response was written.
     pub lag: Cell<i64>,
+    /// What it has copied ahead of the rate of its move.
+    copied: RefCell<RateLimiter>,
 }
 
 /// The state of a followed partition. Only those in `Fetching` are in the fetch session.
@@ -63,7 +69,15 @@ impl FollowedPartition {
             retry: RefCell::default(),
             leader_offsets: Cell::new((LeaderOffsets::default(), LeaderEpoch::NONE)),
             lag: Cell::new(0),
+            copied: RefCell::default(),
         })
+    }
+
+    /// Counts appended bytes, and returns the pause that the rate of a move requires after them.
+    pub fn pause_after(&self, bytes: usize) -> Option<Activity> {
+        let (rate, now) = (self.partition.move_rate()? as f64, ring::timer::now());
+        let pause = self.copied.borrow_mut().acquire(bytes as f64, rate, now);
+        pause.checked_sub(MOVE_AHEAD).map(Activity::paused_for)
     }
 
     /// The records of the last response are written, or have failed.

@@ -58,6 +58,7 @@ pub fn start(
     ring::spawn(super::describe_voters::serve_forever(status_of(shard)));
     ring::spawn(super::watch_log_comparisons::watch_forever(shard.clone()));
     ring::spawn(super::demotions::review_forever(shard.clone()));
+    ring::spawn(super::balancer::review_forever(shard.clone()));
     let no_op: Records = |_, _| vec![MetadataRecord::NoOp(NoOpRecord {})];
     let preferred: Records = |context, status| {
         let demoted = status.with_sessions(|it| it.demotions.present());

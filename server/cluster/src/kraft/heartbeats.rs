@@ -13,6 +13,7 @@ use broker::outbound::connection::error_of;
 use controller::fail_over::{BRIEF_HEARTBEAT_INTERVAL, EarlyFencing, OVERDUE};
 use node::state::kraft_status::{KraftActiveController, KraftBrokerStatus};
 use protocol::api::ApiKey;
+use protocol::balancer;
 use protocol::demotion::Demotion;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
@@ -212,6 +213,7 @@ async fn send(
     let status = connection.status;
     let sent = connection.send_request(ApiKey::BrokerHeartbeat, |encoder, version| {
         let demotion = status.demotion.present().unwrap_or(Demotion::NONE);
+        let balance = status.balance.settings().unwrap_or_default();
         let request = BrokerHeartbeatRequest {
             broker_id: status.broker_id.0,
             broker_epoch: status.epoch().0,
@@ -236,6 +238,9 @@ async fn send(
             chiplog_demoted: demotion.broker.0,
             chiplog_delay_us: demotion.delay_us,
             chiplog_others_delay_us: demotion.others_delay_us,
+            chiplog_balance_rate: balance.bytes_per_second,
+            chiplog_balance_wait_ms: balance.wait_ms,
+            chiplog_disks: status.balance.take_disks(),
         };
         request.encode(encoder, version)
     });
@@ -261,6 +266,11 @@ async fn send(
                 response.chiplog_demoted,
                 response.chiplog_delay_us,
                 response.chiplog_others_delay_us,
+            ));
+            status.balance.set_balancer(balancer::Status::from_fields(
+                response.chiplog_balancer,
+                response.chiplog_moves_left,
+                response.chiplog_bytes_left,
             ));
             Ok(response)
         }

@@ -7,7 +7,7 @@ use protocol::config_key::ConfigValidator::{Any, AtLeast, Between, OneOf, OneOfA
 use super::{CLUSTER_WIDE, READ_ONLY, row};
 
 /// The release with whose levels a node formats itself.
-const FORMAT_RELEASE_DEFAULT: &str = "4.3";
+pub const FORMAT_RELEASE_DEFAULT: &str = "4.3";
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = &[
@@ -27,6 +27,12 @@ pub(super) const KEYS: &[ConfigKey] = &[
         "Whether a node that has ended or is unreachable is replaced before its timeouts are over. Set to false, only Kafka's timers apply to this node, and it does not probe others."),
     row("chiplog.demote.slow.brokers", Boolean, Some("true"), Any, CLUSTER_WIDE,
         "Whether chiplog's KRaft controller takes a broker that is much slower than the others out of the ISRs, and moves its leaderships. One broker with false turns that off for the cluster."),
+    row("chiplog.balance.enable", Boolean, Some("false"), Any, CLUSTER_WIDE,
+        "Whether chiplog's KRaft controller moves replicas and leaders by itself: to a new broker, in place of one that is gone, and off a full disk. All brokers must enable it."),
+    row("chiplog.balance.bytes.per.second", Long, Some("50000000"), AtLeast(1000), CLUSTER_WIDE,
+        "What a broker sends and receives in a second for those moves, and what it copies between its disks. A busy partition may get more."),
+    row("chiplog.balance.wait.ms", Long, Some("900000"), AtLeast(1000), CLUSTER_WIDE,
+        "The replicas of a broker are replaced when it has been away for this time. Traffic is averaged over it, and an imbalance must last for a fifth of it."),
     row("chiplog.validation", Text, Some("strict"), OneOf(&["none", "relaxed", "strict"]), READ_ONLY,
         "What a produced batch is refused for: `none` only lengths, `relaxed` header, CRC and counts, `strict` every record too."),
     row("chiplog.verify.bytes.per.second", Long, Some("0"), AtLeast(0), READ_ONLY,
@@ -42,9 +48,13 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("chiplog.standalone", Boolean, Some("false"), Any, READ_ONLY,
         "Starts a node without zookeeper.connect although its settings or log directories are those of a member of a cluster. Set to false, it makes a node with both roles a quorum that can grow."),
     row("chiplog.cluster.id", Text, None, Any, READ_ONLY,
-        "The cluster id that a standalone node takes at its first start; a random one if not set. A KRaft broker in a container is formatted with it."),
+        "The cluster id that a standalone node takes at its first start; a random one if not set. A KRaft broker in a container is formatted with it, and so is a node by `chiplog cluster install`."),
     row("chiplog.format.release.version", Text, Some(FORMAT_RELEASE_DEFAULT), OneOf(&["3.9", "4.0", "4.1", "4.2", "4.3", "4.4"]), READ_ONLY,
         "The release of Kafka whose levels of features a node takes when it formats itself. Older releases cannot open its directories."),
+    row("chiplog.format.initial.controllers", Text, None, Any, READ_ONLY,
+        "The first voters of a new cluster, with which `chiplog cluster install` formats them, as for `storage format --initial-controllers`."),
+    row("chiplog.format.scram.credentials", Password, None, Any, READ_ONLY,
+        "The first users of a new cluster, with which `chiplog cluster install` formats a node: values of `storage format --add-scram`, separated by spaces."),
     row("chiplog.logging.format", Text, Some("text"), OneOf(&["text", "json"]), READ_ONLY,
         "The form of log lines: Kafka's `text`, or one `json` object on each line."),
     row("chiplog.audit.log.file", Text, None, Any, READ_ONLY,

@@ -40,6 +40,7 @@ export function overviewPage() {
     }),
     problemBanner(cluster),
     uncheckedText() !== "" && banner("accent", uncheckedText()),
+    balancerBanner(),
     clusterFigures(cluster),
     setAside(cluster),
     h("div.section-header", {}, h("h2", {}, "Traffic"), rangeChoice()),
@@ -47,6 +48,12 @@ export function overviewPage() {
     lists,
   ]);
   return { trail: [{ label: "Overview" }], content };
+}
+
+function balancerBanner() {
+  const balancer = health().faults?.balancer;
+  const text = `The balancer ${balancer?.text}.`;
+  return balancer && banner(balancer.needsOperator ? "warn" : "accent", text);
 }
 
 /** @param {ClusterJson} cluster */

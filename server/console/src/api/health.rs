@@ -67,7 +67,9 @@ pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Valu
                 .is_none_or(|it| it.iter().any(|it| it.error_code != 0))
     });
     let demotion = monitor.demotion();
+    let balancer = Some(monitor.balancer()).filter(|it| it.state != protocol::balancer::State::Off);
     Ok(json!({
+        "balancer": balancer.map(|it| json!({ "text": it.to_string(), "needsOperator": it.state.needs_operator() })),
         "demoted": Vec::from_iter(demotion.map(|it| it.broker.0)),
         "demotion": demotion.map(|it| json!({ "delayUs": it.delay_us, "othersDelayUs": it.others_delay_us })),
         "lost": lost,

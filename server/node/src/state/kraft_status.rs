@@ -13,6 +13,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset, Uuid};
 use protocol::messages::api_versions::ApiVersion;
 use protocol::messages::broker_heartbeat::ChiplogLogEnd;
 
+use super::balance::BalanceStatus;
 use super::demotion::DemotionStatus;
 use super::fail_over::FailOver;
 use super::kraft_statistics::KraftObserverStatistics;
@@ -37,6 +38,7 @@ pub struct KraftBrokerStatus {
     pub observer_statistics: KraftObserverStatistics,
     pub fail_over: FailOver,
     pub demotion: DemotionStatus,
+    pub balance: BalanceStatus,
     controller_security: Mutex<Arc<ListenerSecurity>>,
     controller: Mutex<Option<KraftActiveController>>,
     /// Why the observer has no leader.
@@ -74,6 +76,7 @@ impl KraftBrokerStatus {
             observer_statistics: KraftObserverStatistics::default(),
             fail_over: FailOver::default(),
             demotion: DemotionStatus::default(),
+            balance: BalanceStatus::default(),
             controller_security: Mutex::new(Arc::new(controller_security)),
             controller: Mutex::default(),
             quorum_problem: Mutex::default(),

@@ -257,5 +257,6 @@ pub fn unassigned_partition() -> PartitionImage {
         elr: Vec::new(),
         last_eligible_leaders: Vec::new(),
         restored_end: None,
+        move_rate: 0,
     }
 }

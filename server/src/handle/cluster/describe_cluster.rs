@@ -58,7 +58,11 @@ pub async fn handle(
         is_fenced: image.broker(broker.id).is_some_and(|it| it.fenced),
     });
     let demotion = shard.node.demotion().unwrap_or(Demotion::NONE);
+    let balancer = shard.node.balancer();
     let response = DescribeClusterResponse {
+        chiplog_balancer: balancer.state as i8,
+        chiplog_moves_left: balancer.moves_left,
+        chiplog_bytes_left: balancer.bytes_left,
         chiplog_report: report.into(),
         chiplog_demoted: demotion.broker.0,
         chiplog_delay_us: demotion.delay_us,

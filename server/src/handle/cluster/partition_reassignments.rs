@@ -8,7 +8,7 @@ use broker::shard::Shard;
 use controller::reassignments::{ReassignmentTarget, ReplicationFactorChange};
 use controller::zookeeper::ReplicaAssignment;
 use protocol::error::ErrorCode;
-use protocol::ids::BrokerId;
+use protocol::ids::{BrokerId, PartitionIndex};
 use protocol::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -75,16 +75,21 @@ pub async fn list(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let found = admin::reassignments(&shard, requested).await;
     let error_code = found.as_ref().err().unwrap_or(&ErrorCode::None).code();
     let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
-    let partition = |(index, assignment): (i32, ReplicaAssignment)| OngoingPartitionReassignment {
-        partition_index: index,
-        replicas: raw(&assignment.replicas),
-        adding_replicas: raw(&assignment.adding),
-        removing_replicas: raw(&assignment.removing),
+    let image = shard.image();
+    let partition = |name: &str, (index, assignment): (i32, ReplicaAssignment)| {
+        let now = (image.topic(name)).and_then(|it| it.partition(PartitionIndex(index)));
+        OngoingPartitionReassignment {
+            partition_index: index,
+            replicas: raw(&assignment.replicas),
+            adding_replicas: raw(&assignment.adding),
+            removing_replicas: raw(&assignment.removing),
+            chiplog_move_rate: now.map_or(0, |it| it.move_rate.cast_signed()),
+        }
     };
     let topics = found.unwrap_or_default().into_iter();
     let topics = topics.map(|(name, partitions)| OngoingTopicReassignment {
+        partitions: Vec::from_iter(partitions.into_iter().map(|it| partition(&name, it))),
         name: Cow::Owned(name),
-        partitions: partitions.into_iter().map(partition).collect(),
     });
     let response = ListPartitionReassignmentsResponse {
         error_code,

@@ -81,7 +81,7 @@ pub async fn register(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 }
 
 pub async fn heartbeat(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = request.body(BrokerHeartbeatRequest::decode)?;
+    let mut body = request.body(BrokerHeartbeatRequest::decode)?;
     let (voter, broker) = (KraftVoterHandle::of(&shard), BrokerId(body.broker_id));
     let image = voter.committed().image;
     let sender = kraft_control::registered(&image, broker, BrokerEpoch(body.broker_epoch));
@@ -95,6 +95,10 @@ pub async fn heartbeat(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome 
         response.chiplog_demoted = demotion.broker.0;
         response.chiplog_delay_us = demotion.delay_us;
         response.chiplog_others_delay_us = demotion.others_delay_us;
+        let balancer = voter.status.with_sessions(|it| it.balancer_status);
+        response.chiplog_balancer = balancer.state as i8;
+        response.chiplog_moves_left = balancer.moves_left;
+        response.chiplog_bytes_left = balancer.bytes_left;
         request.respond(&response, BrokerHeartbeatResponse::encode)
     };
     if let (Ok(sender), Some(_)) = (sender, voter.status.led_epoch()) {
@@ -102,6 +106,7 @@ pub async fn heartbeat(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome 
             it.on_contact(sender, ring::timer::now());
             it.suspicions.on_probes(broker, &body.chiplog_probes);
             it.demotions.on_heartbeat(&body, &image, ring::timer::now());
+            it.load_reports.on_heartbeat(&mut body, ring::timer::now());
         });
         voter.status.judge_suspects(&image);
         if body.chiplog_is_brief {

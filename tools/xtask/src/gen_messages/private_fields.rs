@@ -57,6 +57,31 @@ const OF_DEMOTION: &str = r#"
     { "name": "ChiplogDelayUs", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10010 },
     { "name": "ChiplogOthersDelayUs", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10011 }"#;
 
+const OF_LOAD: &str = r#"
+    { "name": "ChiplogBalanceRate", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 10012 },
+    { "name": "ChiplogBalanceWaitMs", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 10013 },
+    { "name": "ChiplogDisks", "type": "[]ChiplogDisk", "versions": "0+", "taggedVersions": "0+", "tag": 10014,
+      "fields": [
+        { "name": "DirectoryId", "type": "uuid", "versions": "0+" },
+        { "name": "TotalBytes", "type": "int64", "versions": "0+" },
+        { "name": "UsableBytes", "type": "int64", "versions": "0+" },
+        { "name": "Logs", "type": "[]ChiplogLog", "versions": "0+", "fields": [
+          { "name": "TopicId", "type": "uuid", "versions": "0+" },
+          { "name": "PartitionIndex", "type": "int32", "versions": "0+" },
+          { "name": "Bytes", "type": "int64", "versions": "0+" },
+          { "name": "BytesIn", "type": "int64", "versions": "0+" },
+          { "name": "BytesOut", "type": "int64", "versions": "0+" }
+        ]}
+    ]}"#;
+
+const OF_BALANCER: &str = r#"
+    { "name": "ChiplogBalancer", "type": "int8", "versions": "0+", "taggedVersions": "0+", "tag": 10013 },
+    { "name": "ChiplogMovesLeft", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10014 },
+    { "name": "ChiplogBytesLeft", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 10015 }"#;
+
+const OF_MOVE: &str = r#"
+    { "name": "ChiplogMoveRate", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 10003 }"#;
+
 const OF_QUERY: &str = r#"
     { "name": "ChiplogQuery", "type": "bytes", "versions": "0+", "taggedVersions": "0+", "tag": 10000 }"#;
 
@@ -79,8 +104,11 @@ const OF_RESTORED_TOPIC: &str = r#"
 /// Adds chiplog's fields after Kafka's.
 pub fn add_to(schema: &mut Value) {
     let own: &[&str] = match schema["name"].as_str() {
-        Some("PartitionRecord") => &[OF_PARTITION, OF_RESTORED_PARTITION],
-        Some("PartitionChangeRecord") => &[OF_PARTITION],
+        Some("PartitionRecord") => &[OF_PARTITION, OF_RESTORED_PARTITION, OF_MOVE],
+        Some("PartitionChangeRecord") => &[OF_PARTITION, OF_MOVE],
+        Some("ListPartitionReassignmentsResponse") => {
+            return append(&mut schema["fields"][3]["fields"][1], &[OF_MOVE]);
+        }
         Some("CreateTopicsRequest") => {
             return append(&mut schema["fields"][0], &[OF_RESTORED_TOPIC]);
         }
@@ -95,10 +123,11 @@ pub fn add_to(schema: &mut Value) {
             OF_PROBES,
             OF_FOLLOWERS,
             OF_DEMOTION,
+            OF_LOAD,
         ],
-        Some("BrokerHeartbeatResponse") => &[OF_SUSPECTS, OF_DEMOTION],
+        Some("BrokerHeartbeatResponse") => &[OF_SUSPECTS, OF_DEMOTION, OF_BALANCER],
         Some("DescribeClusterRequest") => &[OF_QUERY],
-        Some("DescribeClusterResponse") => &[OF_DEMOTION, OF_REPORT],
+        Some("DescribeClusterResponse") => &[OF_DEMOTION, OF_REPORT, OF_BALANCER],
         Some("ApiVersionsResponse") => &[OF_CONTROLLER],
         _ => return,
     };

@@ -1,0 +1,242 @@
+//! Keeps a cluster balanced and its partitions fully replicated: decides when `crate::balance` makes a plan, and carries
+//! that out a few moves at a time. docs/balance.md has the rules.
+//!
+//! 1. Heartbeats bring the brokers' settings, sizes and rates into [`Reports`].
+//! 2. [`Balancer::review`] runs once a second. It may take seconds, so it gets copies and runs on another thread.
+//! 3. [`decide`] turns its [`Action`]s into records, unless their partitions have changed meanwhile.
+//!
+//! A move is a reassignment with a rate (`PartitionImage::move_rate`), which marks it as the balancer's and throttles it.
+//! The rate ends with the reassignment, and nothing else is stored. So the next controller lets those moves end, and
+//! plans again.
+
+mod actions;
+mod measurements;
+mod moves;
+mod reports;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use protocol::balancer::{State, Status};
+use protocol::ids::BrokerId;
+
+pub use self::actions::{Action, Change, decide};
+use self::measurements::Measurements;
+use self::moves::Moves;
+pub use self::reports::{MEASURE_INTERVAL, Reports};
+use super::leadership::partitions;
+use crate::balance::{self, Reason, Scope, disks};
+use crate::image::MetadataImage;
+
+/// The time between two calls of [`Balancer::review`].
+pub const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of plans in a [`calm_time`].
+const CHECKS: u32 = 3;
+/// A plan is carried out if its [`balance::Plan::improvement`] is larger. The planner goes much nearer to the mean than
+/// that, so the noise of sizes and rates starts no other plan.
+const IMPROVEMENT_MIN: f64 = 0.05;
+
+/// The balancer of one controller, active or not.
+#[derive(Debug)]
+pub struct Balancer {
+    /// When each broker was last seen to be active.
+    active_at: BTreeMap<BrokerId, Instant>,
+    /// Absences count from then on: the start of this controller, or the last time when too many brokers were away.
+    counted_from: Instant,
+    term: Term,
+}
+
+/// What is forgotten when the controller loses the lead.
+#[derive(Debug, Default)]
+struct Term {
+    measurements: Measurements,
+    moves: Moves,
+    /// The time and the scope of the last plan, and the state that it has led to.
+    planned: Option<(Instant, Scope, State)>,
+    /// Each plan since then was worth carrying out.
+    uneven_since: Option<Instant>,
+    /// The balancer is off, and none of its moves is left.
+    is_cleared: bool,
+}
+
+/// The outcome of a review.
+#[derive(Debug, Default)]
+pub struct Review {
+    /// For the responses to heartbeats.
+    pub status: Status,
+    /// For [`decide`].
+    pub actions: Vec<Action>,
+}
+
+/// What a review is made on.
+#[derive(Clone, Copy)]
+struct Situation<'a> {
+    image: &'a MetadataImage,
+    reports: &'a Reports,
+    settings: reports::Settings,
+    /// The brokers whose replicas are to be replaced.
+    gone: &'a BTreeSet<BrokerId>,
+    now: Instant,
+}
+
+impl Balancer {
+    /// For a controller that starts `now`.
+    pub fn new(now: Instant) -> Self {
+        Self {
+            active_at: BTreeMap::new(),
+            counted_from: now,
+            term: Term::default(),
+        }
+    }
+
+    /// In place of a review while another controller is active. This one then knows for how long a broker has been away.
+    pub fn stand_by(&mut self, image: &MetadataImage, now: Instant) {
+        self.term = Term::default();
+        self.note_active(image, now);
+    }
+
+    /// Decides what is to be done now. Unless [`Reports::any_enables`], it returns at once.
+    pub fn review(
+        &mut self,
+        image: &MetadataImage,
+        reports: &Reports,
+        demoted: Option<BrokerId>,
+        now: Instant,
+    ) -> Review {
+        self.note_active(image, now);
+        let settings = match reports.settings(image, now) {
+            Ok(settings) => settings,
+            Err(State::Measuring) if !reports.any_enables() => return self.term.pause(State::Off),
+            Err(State::Measuring) => return self.term.pause(State::Measuring),
+            Err(state) => return self.term.clear(image, state),
+        };
+        let (mut hosts, mut has_operator) = (BTreeSet::new(), false);
+        for (.., it) in partitions(image) {
+            hosts.extend(&it.replicas);
+            has_operator |= it.is_reassigning() && it.move_rate == 0;
+        }
+        let away = Vec::from_iter(hosts.into_iter().filter(|it| !image.is_active(*it)));
+        let active = image.brokers().filter(|it| it.is_active()).count();
+        let too_many = !away.is_empty() && 2 * away.len() >= active;
+        if too_many {
+            self.counted_from = now;
+        }
+        let is_gone = |id: &BrokerId| {
+            let active_at = self.active_at.get(id).copied();
+            let since = active_at.map_or(self.counted_from, |it| it.max(self.counted_from));
+            now.saturating_duration_since(since) >= settings.wait
+        };
+        let gone = &BTreeSet::from_iter(away.iter().copied().filter(is_gone));
+        let scope = match () {
+            () if too_many => Err(State::TooManyAway),
+            () if has_operator => Err(State::Yielding),
+            () if !gone.is_empty() => Ok(Scope::Drain),
+            () if !away.is_empty() || demoted.is_some() => Err(State::AwaitingBroker),
+            () => Ok(Scope::Balance),
+        };
+        let situation = Situation {
+            image,
+            reports,
+            settings,
+            gone,
+            now,
+        };
+        self.term.review(situation, scope)
+    }
+
+    fn note_active(&mut self, image: &MetadataImage, now: Instant) {
+        let active = image.brokers().filter(|it| it.is_active());
+        self.active_at.extend(active.map(|it| (it.id, now)));
+    }
+}
+
+impl Term {
+    /// Begins no move, and lets those in progress go on.
+    fn pause(&mut self, state: State) -> Review {
+        (self.planned, self.uneven_since) = (None, None);
+        self.moves.drop_waiting();
+        Review {
+            status: Status {
+                state,
+                ..Status::default()
+            },
+            actions: Vec::new(),
+        }
+    }
+
+    /// Cancels the moves in progress.
+    fn clear(&mut self, image: &MetadataImage, state: State) -> Review {
+        let actions = match self.is_cleared {
+            true => Vec::new(),
+            false => moves::cancel_all(image),
+        };
+        *self = Term::default();
+        self.is_cleared = actions.is_empty();
+        Review {
+            actions,
+            ..self.pause(state)
+        }
+    }
+
+    /// `scope` is that of the plans which may be carried out, or why none may.
+    fn review(&mut self, situation: Situation<'_>, scope: Result<Scope, State>) -> Review {
+        self.is_cleared = false;
+        self.measurements.update(situation);
+        if self.planned.map(|it| it.1) != scope.ok() {
+            self.pause(State::Off);
+        }
+        let (actions, mut status) = self.moves.advance(situation, &self.measurements);
+        let is_moving = |moves: &Moves| status.moves_left > 0 || moves.has_waiting();
+        status.state = match scope {
+            Err(state) => state,
+            Ok(Scope::Balance) if is_moving(&self.moves) => State::Balancing,
+            Ok(Scope::Drain) if self.moves.has_waiting() => State::Replacing,
+            Ok(scope) => match (self.plan_if_due(situation, scope), scope) {
+                (_, Scope::Drain) if is_moving(&self.moves) => State::Replacing,
+                (_, Scope::Balance) if is_moving(&self.moves) => State::Balancing,
+                (state, _) => state,
+            },
+        };
+        Review { status, actions }
+    }
+
+    /// Returns the state that the last plan leaves when its moves have ended.
+    fn plan_if_due(&mut self, situation: Situation<'_>, scope: Scope) -> State {
+        let (now, calm) = (situation.now, calm_time(situation.settings.wait));
+        if let Some((at, _, state)) = self.planned
+            && now.saturating_duration_since(at) < calm / CHECKS
+        {
+            return state;
+        }
+        let known = self.measurements.cluster(situation);
+        let mut plan = balance::plan(&known.cluster, scope);
+        // A broker evens out its own disks.
+        plan.moves.retain(|it| known.changes_brokers(it));
+        let is_required = plan.moves.iter().any(|it| it.reason <= Reason::Racks);
+        let is_better = plan.improvement > IMPROVEMENT_MIN && !plan.moves.is_empty();
+        let since = self.uneven_since.take().unwrap_or(now);
+        let mut disks = plan.after.iter().flat_map(|it| &it.disks);
+        let state = match scope {
+            Scope::Drain if plan.stranded.is_empty() => State::Replacing,
+            Scope::Drain => State::CannotReplace,
+            Scope::Balance if is_required || is_better => State::Watching,
+            Scope::Balance if disks.any(|it| it.fill() > disks::FULL) => State::CannotRelieve,
+            Scope::Balance => State::AtRest,
+        };
+        let has_lasted = state == State::Watching && now.saturating_duration_since(since) >= calm;
+        if scope == Scope::Drain || has_lasted {
+            self.moves.add(&known, plan.moves);
+        } else if state == State::Watching {
+            self.uneven_since = Some(since);
+        }
+        let afterwards = if has_lasted { State::Measuring } else { state };
+        self.planned = Some((now, scope, afterwards));
+        afterwards
+    }
+}
+
+/// For how long an imbalance must last, given `chiplog.balance.wait.ms`. By default the logs that the last moves have
+/// left are deleted by then.
+pub fn calm_time(wait: Duration) -> Duration {
+    wait / 5
+}
