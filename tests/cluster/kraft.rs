@@ -1,6 +1,7 @@
 //! chiplog in KRaft mode: as a broker under Kafka's controllers, and as a controller. Replacements of brokers under
 //! load, and the comparison of tools, are in the program `mixed`.
 
+mod balance;
 mod cancelled_reassignments;
 mod controller_failover;
 mod controller_listener;
@@ -28,6 +29,7 @@ mod replication;
 mod resources;
 mod same_decisions;
 mod second_quorum;
+mod set_up;
 mod single_broker;
 mod slow_nodes;
 mod stale_rights;

@@ -107,6 +107,11 @@ pub fn remove_directory_atomically(partition: &Path) -> io::Result<()> {
 /// Returns a port on 127.0.0.1 that is not in use. No other test process of this user gets the same
 /// port while this process runs, so that a restarted node can use it again.
 pub fn free_port() -> u16 {
+    free_ports(&[0])
+}
+
+/// Like [`free_port`], for a port from which those at these distances are free.
+pub fn free_ports(distances: &[u16]) -> u16 {
     static TAKEN: AtomicU16 = AtomicU16::new(0);
     static LOCKS: Mutex<Vec<File>> = Mutex::new(Vec::new());
     let user = rustix::process::geteuid().as_raw();
@@ -118,11 +123,14 @@ pub fn free_port() -> u16 {
         let taken = TAKEN.fetch_add(1, Ordering::Relaxed);
         assert!(taken < PORT_COUNT, "all ports for tests are in use");
         let port = FIRST_PORT + (begin + taken) % PORT_COUNT;
-        let lock = File::create(locks.join(port.to_string())).expect("writable");
-        let is_ours = lock.try_lock().is_ok();
-        if is_ours && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            let mut locks = LOCKS.lock().expect("lock poisoned");
-            locks.push(lock);
+        let take = |port: u16| {
+            let lock = File::create(locks.join(port.to_string())).expect("writable");
+            let is_ours = lock.try_lock().is_ok();
+            (is_ours && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()).then_some(lock)
+        };
+        let taken: Option<Vec<_>> = distances.iter().map(|it| take(port + it)).collect();
+        if let Some(taken) = taken {
+            LOCKS.lock().expect("lock poisoned").extend(taken);
             return port;
         }
     }

@@ -19,7 +19,7 @@ use protocol::messages::describe_acls::{
 use serde_json::json;
 
 use crate::tool_error::{ToolError, ToolResult, exit_code};
-use client::{ToolClientError, ToolClusterClient};
+use client::{ClientResult, ToolClientError, ToolClusterClient};
 use client::{note, terminal};
 pub use options::AclCommandOptions;
 use options::{AclEntries, AclToolAction};
@@ -76,17 +76,18 @@ fn add(
         let request = CreateAclsRequest {
             creations: creations.collect(),
         };
-        client.change(|client| {
-            let results = client
-                .send_towards_quorum_leader(&request)?
-                .results
-                .into_iter();
-            Ok(results
-                .map(|it| (it.error_code, it.error_message))
-                .collect())
-        })?;
+        create(client, &request)?;
     }
     Ok(())
+}
+
+/// Returns the first error of any ACL.
+pub fn create(client: &mut ToolClusterClient, request: &CreateAclsRequest<'_>) -> ClientResult {
+    client.change(|client| {
+        let results = client.send_towards_quorum_leader(request)?.results;
+        let outcomes = results.into_iter();
+        Ok((outcomes.map(|it| (it.error_code, it.error_message))).collect())
+    })
 }
 
 fn remove(

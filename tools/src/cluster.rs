@@ -5,14 +5,19 @@
 //! A follower's lag is the end of its leader's log less the end of its own. Leaders are queried first, so that a
 //! follower that keeps up has no lag.
 
+mod add_user;
+mod init;
+mod install;
 mod list_endpoints;
 mod report;
+mod retire;
 mod subcommands;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use clap::Args;
+use protocol::balancer;
 use protocol::demotion::Demotion;
 use protocol::messages::metadata::{MetadataRequest, MetadataResponse};
 
@@ -59,6 +64,8 @@ struct PartitionReplicationStatus {
 struct ClusterReplicationStatus {
     controller: Option<i32>,
     demotion: Option<Demotion>,
+    /// `None` if it is off.
+    balancer: Option<balancer::Status>,
     brokers: Vec<ClusterStatusBrokerEntry>,
     partitions: Vec<PartitionReplicationStatus>,
 }
@@ -81,7 +88,7 @@ pub fn run(options: &ClusterCommandOptions, out: &mut dyn Write) -> ToolResult {
         cluster.find_kraft_controller(&mut client);
         match cluster.find_lags(&mut client, &silent) {
             Ok(()) => {
-                cluster.demotion = client.demotion();
+                cluster.find_controller_activity(&mut client);
                 break cluster;
             }
             Err(broker) => silent.insert(broker),
@@ -139,6 +146,7 @@ impl ClusterReplicationStatus {
         ClusterReplicationStatus {
             controller: Some(metadata.controller_id).filter(|id| *id >= 0),
             demotion: None,
+            balancer: None,
             brokers: brokers.into_values().collect(),
             partitions,
         }
@@ -159,6 +167,24 @@ impl ClusterReplicationStatus {
             }
             Err(_) => {}
         }
+    }
+
+    /// Only chiplog's brokers report demotions and the balancer.
+    fn find_controller_activity(&mut self, client: &mut ToolClusterClient) {
+        let Ok(it) = client.describe_cluster() else {
+            return;
+        };
+        self.demotion = Demotion::from_fields(
+            it.chiplog_demoted,
+            it.chiplog_delay_us,
+            it.chiplog_others_delay_us,
+        );
+        let status = balancer::Status::from_fields(
+            it.chiplog_balancer,
+            it.chiplog_moves_left,
+            it.chiplog_bytes_left,
+        );
+        self.balancer = Some(status).filter(|it| it.state != balancer::State::Off);
     }
 
     /// Fetches the log end offsets of all brokers but the `silent` ones. The error is another silent broker.

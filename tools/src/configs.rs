@@ -5,7 +5,7 @@ mod additions;
 mod entity;
 mod quotas;
 pub mod resources;
-mod scram;
+pub mod scram;
 
 use std::io::Write;
 use std::net::ToSocketAddrs;

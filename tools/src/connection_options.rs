@@ -24,10 +24,12 @@ const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// The address of the cluster and the properties of the client.
 #[derive(Args)]
 pub struct ToolConnectionOptions {
-    /// REQUIRED: The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2.
+    /// The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2. By default $CHIPLOG_BOOTSTRAP_SERVER, or
+    /// bootstrap.servers of the client's file.
     #[arg(long, value_name = "server(s) to connect to")]
     bootstrap_server: Option<String>,
-    /// Property file containing configs of the client, such as security.protocol, ssl.* and sasl.*.
+    /// Property file containing configs of the client, such as security.protocol, ssl.* and sasl.*. By default
+    /// $CHIPLOG_COMMAND_CONFIG.
     #[arg(long, value_name = "property file")]
     command_config: Option<PathBuf>,
 }
@@ -35,6 +37,10 @@ pub struct ToolConnectionOptions {
 impl ToolConnectionOptions {
     pub fn has_bootstrap_server(&self) -> bool {
         self.bootstrap_server.is_some()
+    }
+
+    pub fn bootstrap_server(&self) -> ToolResult<&str> {
+        required(self.bootstrap_server.as_deref(), "bootstrap-server")
     }
 
     pub fn command_config(&self) -> Option<&Path> {
@@ -52,8 +58,7 @@ impl ToolConnectionOptions {
         client_id: &str,
         limit: Option<Duration>,
     ) -> ToolResult<ToolClusterClient> {
-        let bootstrap = required(self.bootstrap_server.as_deref(), "bootstrap-server")?;
-        self.client_of(bootstrap, client_id, limit, |_| false)
+        self.client_of(self.bootstrap_server()?, client_id, limit, |_| false)
     }
 
     /// `is_foreign_key` finds the properties that are meant for another program.

@@ -35,6 +35,13 @@ pub fn properties_with_origins(
     Ok((file.values, origins))
 }
 
+/// One resolved value of a properties file, without the warnings that its reader prints.
+pub fn property(path: &Path, key: &str) -> ToolResult<Option<String>> {
+    let mut values = read(path, |bytes| PropertiesFile::parse(bytes, |_| false))?.values;
+    drop(config_providers::resolve(&mut values));
+    Ok(values.remove(key).filter(|it| !it.trim().is_empty()))
+}
+
 /// Resolves the references to config providers in a client's properties. One without a value is only a warning,
 /// since the tool may not need its key.
 pub fn resolved(mut properties: BTreeMap<String, String>) -> BTreeMap<String, String> {

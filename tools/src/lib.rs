@@ -6,6 +6,7 @@ mod broker_api_versions;
 mod clock;
 mod cluster;
 mod cluster_traffic;
+mod common_options;
 mod completion;
 mod configs;
 mod connection_options;
@@ -148,8 +149,8 @@ enum TopLevelSubcommand {
     /// Measure a cluster under load, or compare clusters.
     #[command(subcommand)]
     Bench(bench::BenchSubcommand),
-    /// Print brokers, leaders, and how far replicas are behind; or the cluster's id or endpoints, or unregister a broker, as
-    /// kafka-cluster does.
+    /// Print brokers, leaders, and how far replicas are behind. Its subcommands set up a cluster, add users and retire
+    /// nodes, and do what kafka-cluster does.
     Cluster(cluster::ClusterCommandOptions),
     /// Show who loads the cluster, and how far its groups are behind.
     Top(Box<top::TopOptions>),
@@ -171,7 +172,16 @@ pub fn run() -> ExitCode {
     let parsed = if is_node {
         ServeOnlyCliArgs::try_parse().map(|parsed| TopLevelSubcommand::Node(parsed.command))
     } else {
-        let words = option_spellings::normalize(TopLevelCliArgs::command(), std::env::args_os());
+        let mut program = TopLevelCliArgs::command();
+        program.build();
+        let words = option_spellings::normalize(&program, std::env::args_os());
+        let words = match common_options::complete(&program, words, |name| std::env::var_os(name)) {
+            Ok(words) => words,
+            Err(error) => {
+                note!("{error}");
+                return ExitCode::FAILURE;
+            }
+        };
         TopLevelCliArgs::try_parse_from(words).map(|parsed| parsed.command)
     };
     let command = match parsed {

@@ -5,6 +5,7 @@ mod change_voters;
 mod describe;
 mod grow;
 mod new_voters;
+mod retire_voter;
 
 use std::io::Write;
 
@@ -13,6 +14,7 @@ use clap::{Args, Subcommand};
 use crate::connection_options::BrokerOrControllerConnectionOptions;
 use crate::tool_error::ToolResult;
 pub use change_voters::unregister_controller;
+pub use retire_voter::{VoterOptions, VoterRetirement};
 
 const CLIENT_ID: &str = "chiplog-metadata-quorum";
 

@@ -25,10 +25,9 @@ const YIELDING: &[&str] = &[
 /// The options under this heading of the help yield in the same way.
 pub const YIELDING_HEADING: &str = "Search (not in Kafka's tool)";
 
-/// `words` begin with the name of the program.
-pub fn normalize(mut program: Command, words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
-    program.build();
-    let (mut command, mut words) = (&program, Vec::from_iter(words));
+/// `words` begin with the name of the program. `program` must be built.
+pub fn normalize(program: &Command, words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+    let (mut command, mut words) = (program, Vec::from_iter(words));
     let mut is_value = true;
     for word in &mut words {
         let was_value = std::mem::take(&mut is_value);
@@ -90,6 +89,8 @@ mod tests {
 
     #[test]
     fn options_get_their_full_names_and_values_stay() {
+        let mut program = crate::TopLevelCliArgs::command();
+        program.build();
         for (given, meant) in [
             ("topics -list -topic=a=b", "topics --list --topic=a=b"),
             ("topics -topic -list -h", "topics --topic -list --help"),
@@ -118,7 +119,7 @@ mod tests {
                 .into_iter()
                 .chain(given.split(' '))
                 .map(OsString::from);
-            let words = normalize(crate::TopLevelCliArgs::command(), words);
+            let words = normalize(&program, words);
             assert_eq!(words[1..], Vec::from_iter(meant.split(' ')));
         }
     }

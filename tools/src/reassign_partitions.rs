@@ -1,16 +1,18 @@
 //! `chiplog reassign-partitions`: moves replicas between brokers and log directories, with
 //! kafka-reassign-partitions' flags, files and lines. Kafka's tool has no `--drain`, `--balance` and `--wait`.
 //!
-//! `generate` proposes a plan, with `planner` for the fewest bytes. `execute` starts and cancels it, `verify` reports
-//! its state, and `wait` follows it to its end. `add_replicas` uses these steps for `metadata-quorum grow`.
+//! `generate` proposes a plan, for `--drain` and `--balance` with `planning`. `execute` starts and cancels it, `verify`
+//! reports its state, and `wait` follows it to its end. `complete` joins these steps for other commands: for
+//! `add_replicas` of `metadata-quorum grow`, and for `drain` of `cluster retire`.
 
 mod add_replicas;
-mod even_spread;
+mod complete;
+mod drain;
 mod execute;
 mod generate;
 mod json_files;
 mod log_dir_moves;
-mod planner;
+mod planning;
 mod requests;
 mod throttles;
 mod verify;
@@ -30,6 +32,7 @@ use crate::input_file;
 use crate::tool_error::{ToolError, ToolResult, exit_code};
 pub use add_replicas::{ReplicationFactorIncrease, suggest_replication_factor};
 use client::{note, terminal};
+pub use drain::Drain;
 use json_files::ReassignmentJsonFile;
 
 /// kafka-reassign-partitions' options, under its names.
@@ -37,7 +40,7 @@ use json_files::ReassignmentJsonFile;
 pub struct ReassignPartitionsCommandOptions {
     #[command(flatten)]
     connect: BrokerOrControllerConnectionOptions,
-    /// Propose a reassignment: with --drain or --balance the one that copies the fewest bytes, otherwise new
+    /// Propose a reassignment: with --drain or --balance one that copies few bytes, otherwise new
     /// replicas for all partitions of --topics-to-move-json-file on --broker-list.
     #[arg(long)]
     generate: bool,
@@ -69,7 +72,7 @@ pub struct ReassignPartitionsCommandOptions {
     /// With --generate: move all replicas of these brokers to the others, and no other replica.
     #[arg(long, value_name = "brokerlist")]
     drain: Option<String>,
-    /// With --generate: give all brokers the same number of replicas and of leaders.
+    /// With --generate: balance the bytes, the traffic, the replicas and the leaders of the brokers.
     #[arg(long)]
     balance: bool,
     /// Ignore the racks of the brokers.
@@ -154,7 +157,7 @@ fn act(
         }
         // --generate proposes such a plan for a cluster that is balanced or drained already.
         if options.execute && options.wait && plan.replicas.is_empty() {
-            out.json(json_files::format(&plan.replicas))?;
+            out.json(plan.format())?;
             return Ok(out.line("The plan has no partitions: there is nothing to move.")?);
         }
         if options.execute {

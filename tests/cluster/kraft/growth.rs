@@ -2,7 +2,7 @@
 //! of that node, and shrinks to one node again.
 
 mod long;
-mod numbered_load;
+pub mod numbered_load;
 
 use std::fs;
 

@@ -66,6 +66,9 @@ impl ClusterReplicationStatus {
         if let Some(demotion) = self.demotion {
             writeln!(out, "Slow: {demotion}")?;
         }
+        if let Some(balancer) = self.balancer {
+            writeln!(out, "The balancer {balancer}.")?;
+        }
         writeln!(out)?;
         self.print_brokers(out)?;
         let lacking = |partition: &&PartitionReplicationStatus| {
@@ -171,6 +174,11 @@ impl ClusterReplicationStatus {
         });
         json!({
             "controller": self.controller,
+            "balancer": self.balancer.map(|it| json!({
+                "state": format!("{:?}", it.state),
+                "movesLeft": it.moves_left,
+                "bytesLeft": it.bytes_left,
+            })),
             "demoted": self.demotion.map(|it| json!({
                 "broker": it.broker.0,
                 "delayUs": it.delay_us,
@@ -221,6 +229,7 @@ mod tests {
         ClusterReplicationStatus {
             controller: Some(1),
             demotion: None,
+            balancer: None,
             brokers: vec![
                 ClusterStatusBrokerEntry { id: 1, address },
                 ClusterStatusBrokerEntry {

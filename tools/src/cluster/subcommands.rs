@@ -1,4 +1,4 @@
-//! The subcommands of `chiplog cluster`, with kafka-cluster's flags and lines.
+//! The subcommands of `chiplog cluster`. Those that kafka-cluster has too are here, with its flags and lines.
 
 use std::io::Write;
 
@@ -9,16 +9,23 @@ use protocol::messages::metadata::MetadataRequest;
 use protocol::messages::unregister_broker::UnregisterBrokerRequest;
 use serde_json::json;
 
-use super::CLIENT_ID;
 use super::list_endpoints::{self, ListedNodes};
+use super::{CLIENT_ID, add_user, init, install, retire};
 use crate::broker_api_versions;
 use crate::connection_options::{BrokerOrControllerConnectionOptions, ToolOutputFormatOptions};
 use crate::metadata_quorum::unregister_controller;
 use crate::tool_error::ToolResult;
 
-/// kafka-cluster's subcommands, under its names.
 #[derive(Subcommand)]
 pub enum ClusterToolSubcommand {
+    /// Write the settings, certificates and passwords of a secured cluster, or those of further nodes.
+    Init(init::InitOptions),
+    /// On the machine of a node: format its log directories, and install its file of `init`.
+    Install(install::InstallOptions),
+    /// Create the user of an application, with its rights and its file of client properties.
+    AddUser(add_user::AddUserOptions),
+    /// Take a node out of the cluster: move its replicas away, remove it from the voters, and unregister it.
+    Retire(retire::RetireOptions),
     /// Print the id of the cluster.
     ClusterId(ClusterToolConnectionOptions),
     /// Print the addresses of the brokers, or with --bootstrap-controller those of the controllers.
@@ -67,6 +74,10 @@ pub fn run(
     out: &mut dyn Write,
 ) -> ToolResult {
     let (line, object) = match command {
+        ClusterToolSubcommand::Init(options) => return init::run(options, out),
+        ClusterToolSubcommand::Install(options) => return install::run(options, out),
+        ClusterToolSubcommand::AddUser(options) => return add_user::run(options, out),
+        ClusterToolSubcommand::Retire(options) => return retire::run(options, out),
         ClusterToolSubcommand::ClusterId(connection) => {
             let id = connection.connect.client(CLIENT_ID)?.retry(cluster_id)?;
             let line = match &id {
@@ -139,7 +150,7 @@ fn cluster_id(client: &mut ToolClusterClient) -> ClientResult<Option<String>> {
 }
 
 /// Returns false if the cluster does not have the API, as with ZooKeeper, where a registration ends with its session.
-fn unregister(client: &mut ToolClusterClient, broker_id: i32) -> ClientResult<bool> {
+pub(super) fn unregister(client: &mut ToolClusterClient, broker_id: i32) -> ClientResult<bool> {
     let result = client.retry(|client| {
         let response = client.send_towards_quorum_leader(&UnregisterBrokerRequest { broker_id })?;
         ToolClientError::check(response.error_code, response.error_message)

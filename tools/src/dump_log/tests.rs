@@ -18,7 +18,9 @@ struct Line {
 
 pub fn options_of(arguments: &str) -> DumpLogOptions {
     let words = std::iter::once("dump-log").chain(arguments.split_whitespace());
-    let words = crate::option_spellings::normalize(Line::command(), words.map(Into::into));
+    let mut command = Line::command();
+    command.build();
+    let words = crate::option_spellings::normalize(&command, words.map(Into::into));
     Line::parse_from(words).options
 }
 

@@ -119,16 +119,8 @@ pub fn remove(
     out: &mut dyn Write,
 ) -> ToolResult {
     let (id, directory) = (options.controller_id, options.controller_directory_id);
-    let request = RemoveRaftVoterRequest {
-        cluster_id: None,
-        voter_id: id,
-        voter_directory_id: directory,
-    };
     if !options.dry_run {
-        client.change(|client| {
-            let response = client.send_towards_quorum_leader(&request)?;
-            Ok(vec![(response.error_code, response.error_message)])
-        })?;
+        remove_voter(client, id, directory)?;
     }
     let verb = if options.dry_run {
         "DRY RUN of removing"
@@ -152,6 +144,19 @@ To try that again, run `chiplog cluster unregister-controller --id {id}`."
         writeln!(out, "Unregistered KRaft controller {id}")?;
     }
     Ok(())
+}
+
+/// Returns once the new set of voters is committed.
+pub fn remove_voter(client: &mut ToolClusterClient, id: i32, directory: Uuid) -> ClientResult {
+    let request = RemoveRaftVoterRequest {
+        cluster_id: None,
+        voter_id: id,
+        voter_directory_id: directory,
+    };
+    client.change(|client| {
+        let response = client.send_towards_quorum_leader(&request)?;
+        Ok(vec![(response.error_code, response.error_message)])
+    })
 }
 
 /// Removes a controller's registration (KIP-1312).

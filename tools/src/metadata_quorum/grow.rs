@@ -35,13 +35,16 @@ const SUGGESTED_FACTOR_MAX: usize = 3;
 /// The host and the port of each controller.
 type ControllerAddresses = BTreeMap<i32, (String, u16)>;
 
+/// The id of a controller with its host and port.
+pub type NamedController = (i32, (String, u16));
+
 /// The options of `grow`.
 #[derive(Args)]
 pub struct GrowQuorumCommandOptions {
     /// Add only this controller, which has this address on the controllers' listener. Can be repeated. By default
     /// all registered controllers that are observers are added.
     #[arg(long, value_name = "ID@HOST:PORT", value_parser = parse_controller)]
-    controller: Vec<(i32, (String, u16))>,
+    controller: Vec<NamedController>,
     /// Then raise the replicas of all partitions to this number, also those of the internal topics.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
@@ -107,7 +110,7 @@ fn add_voters(
              --controller-directory-id {directory}, and repeat this command."
         );
     }
-    let (observers, new) = find_new_voters(client, &quorum, options)?;
+    let (observers, new) = find_new_voters(client, &quorum, &options.controller)?;
     if !options.force {
         new_voters::check_voter_count(voters.len() + new.len()).map_err(ToolError::message_of)?;
     }
@@ -131,12 +134,12 @@ fn add_voters(
 }
 
 /// Returns the observers to add, and the same nodes as voters.
-fn find_new_voters<'a>(
+pub(super) fn find_new_voters<'a>(
     client: &ToolClusterClient,
     quorum: &'a MetadataQuorumDescription,
-    options: &GrowQuorumCommandOptions,
+    named: &[NamedController],
 ) -> ToolResult<(Vec<&'a ReplicaState>, Vec<NewQuorumVoter>)> {
-    let mut addresses = ControllerAddresses::from_iter(options.controller.iter().cloned());
+    let mut addresses = ControllerAddresses::from_iter(named.iter().cloned());
     let mut observers = match addresses.is_empty() {
         true => new_voters::candidates(quorum),
         false => new_voters::named(quorum, &addresses.keys().copied().collect())
@@ -226,7 +229,7 @@ fn registered_controllers(
     Ok(addresses.collect())
 }
 
-fn wait_until_caught_up(
+pub(super) fn wait_until_caught_up(
     client: &mut ToolClusterClient,
     new: &[&ReplicaState],
     since_ms: i64,
@@ -254,7 +257,11 @@ fn wait_until_caught_up(
 }
 
 /// Adds a voter to the `present` ones.
-fn add(client: &mut ToolClusterClient, voter: &NewQuorumVoter, present: &[i32]) -> ToolResult {
+pub(super) fn add(
+    client: &mut ToolClusterClient,
+    voter: &NewQuorumVoter,
+    present: &[i32],
+) -> ToolResult {
     let Err(error) = voter.add(client) else {
         return Ok(());
     };
@@ -274,7 +281,7 @@ fn add(client: &mut ToolClusterClient, voter: &NewQuorumVoter, present: &[i32]) 
     Err(error.into())
 }
 
-fn parse_controller(text: &str) -> Result<(i32, (String, u16)), &'static str> {
+pub fn parse_controller(text: &str) -> Result<NamedController, &'static str> {
     let parsed = || {
         let (id, address) = text.split_once('@')?;
         let (host, port) = address.rsplit_once(':')?;

@@ -1,17 +1,17 @@
 //! Raises the replicas of all partitions to a number, for `metadata-quorum grow`. A partition keeps its replicas in
 //! their order, and so its leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
-use client::{ToolClusterClient, note};
-use controller::ReplicaPlacementBroker;
-use protocol::ids::BrokerId;
+use client::ToolClusterClient;
+use controller::balance::Scope;
 
+use super::complete::Start;
 use super::json_files::ReassignmentJsonFile;
-use super::planner::{self, PartitionBeforeReassignment, ReassignmentDrainOrBalanceMode};
-use super::requests::{self, CurrentReplicaAssignment, OngoingReassignments, ReplicasByPartition};
-use super::{ReassignmentToolOutputWriter, plural, throttles, wait};
+use super::planning::Measured;
+use super::plural;
+use super::requests::{CurrentReplicaAssignment, OngoingReassignments, ReplicasByPartition};
 use crate::tool_error::{ToolError, ToolResult};
 
 /// The planner replaces a replica on a broker that does not exist.
@@ -21,21 +21,18 @@ const NO_BROKER: i32 = -1;
 pub struct ReplicationFactorIncrease {
     factor: usize,
     plan: ReassignmentJsonFile,
-    current: CurrentReplicaAssignment,
-    ongoing: OngoingReassignments,
+    start: Start,
 }
 
 impl ReplicationFactorIncrease {
     /// Plans at least `factor` replicas for each partition. Changes nothing.
     pub fn plan(client: &mut ToolClusterClient, factor: usize) -> ToolResult<Self> {
-        let current = CurrentReplicaAssignment::describe(client, None)?;
-        let ongoing = requests::ongoing(client)?;
-        let current = current.without_added_replicas(&ongoing);
+        let start = Start::describe(client)?;
+        let raised = raised_replicas(&start.current, &start.ongoing, factor)?;
         Ok(Self {
             factor,
-            plan: ReassignmentJsonFile::of(raised_replicas(&current, &ongoing, factor)?),
-            current,
-            ongoing,
+            plan: ReassignmentJsonFile::of(raised),
+            start,
         })
     }
 
@@ -50,45 +47,15 @@ impl ReplicationFactorIncrease {
         throttle: Option<i64>,
         out: &mut dyn Write,
     ) -> ToolResult {
-        let out = &mut ReassignmentToolOutputWriter {
-            out,
-            is_json: false,
-        };
-        let (plan, factor) = (&self.plan, self.factor);
-        if plan.replicas.is_empty() {
-            // The copying of an interrupted command may have ended since.
-            if throttle.is_some() && self.ongoing.is_empty() {
-                let all = ReassignmentJsonFile::of(self.current.replicas);
-                throttles::clear(client, &all, out)?;
-            }
-        } else {
-            out.line(format_args!("Raising {}", self.summary()))?;
-            note!(
-                "If this command is interrupted, the copying continues. The same command completes it."
-            );
-            if let Some(rate) = throttle {
-                throttles::set_between_brokers(client, plan, (&self.current, &self.ongoing), rate)?;
-            }
-            let targets = plan.replicas.iter().map(|(at, it)| (at, Some(it.clone())));
-            let errors = requests::alter(client, targets)?.join("\n");
-            if !errors.is_empty() {
-                let text = format!("Error reassigning partition(s):\n{errors}");
-                return Err(ToolError::message(text));
-            }
-            let status = wait::wait(client, plan)?;
-            if throttle.is_some() {
-                wait::clear_throttles(client, &status, out)?;
-            }
-            if !status.is_completed() {
-                return Err(ToolError::message(
-                    "The copying has ended, but not all partitions have the planned replicas. Repeat the command.",
-                ));
-            }
+        if !self.plan.replicas.is_empty() {
+            writeln!(out, "Raising {}", self.summary())?;
         }
-        let ending = plural(factor);
-        out.line(format_args!(
+        self.start.complete(client, &self.plan, throttle, out)?;
+        let (factor, ending) = (self.factor, plural(self.factor));
+        writeln!(
+            out,
             "All partitions have at least {factor} replica{ending}."
-        ))?;
+        )?;
         ToolError::if_incomplete(client)
     }
 
@@ -159,25 +126,17 @@ fn raised_replicas(
     let padded = before.iter().map(|(at, replicas)| {
         let mut replicas = (*replicas).clone();
         replicas.resize(factor.max(replicas.len()), NO_BROKER);
-        PartitionBeforeReassignment {
-            at: (*at).clone(),
-            replicas,
-            bytes: 0,
-        }
+        ((*at).clone(), replicas)
     });
-    let brokers = current
-        .racks
-        .iter()
-        .map(|(id, rack)| ReplicaPlacementBroker {
-            id: BrokerId(*id),
-            rack: rack.as_deref(),
-        });
-    let (padded, brokers) = (Vec::from_iter(padded), Vec::from_iter(brokers));
-    let only_missing = ReassignmentDrainOrBalanceMode::Drain;
-    let planned = planner::plan(&padded, &brokers, only_missing, &mut drop);
-    let planned = planned.map_err(ToolError::message_of)?;
-    let raised = before.into_iter().zip(planned).enumerate();
-    let raised = raised.map(|(index, ((at, kept), mut added))| {
+    let leaving = BTreeSet::from([NO_BROKER]);
+    let measured = Measured::without_sizes(&current.racks, &padded.collect(), &leaving);
+    let [_, planned] = measured.files_of(&measured.plan(Scope::Drain)?);
+    let raised = before.into_iter().enumerate().map(|(index, (at, kept))| {
+        let mut added = planned
+            .replicas
+            .get(at)
+            .cloned()
+            .unwrap_or_else(|| kept.clone());
         added.retain(|id| !kept.contains(id));
         added.sort_unstable();
         // Otherwise one broker would take over all partitions of a leader that fails.
@@ -203,7 +162,7 @@ mod tests {
         CurrentReplicaAssignment {
             racks: (1..).zip(racks).collect(),
             replicas: partitions.zip(replicas).collect(),
-            unknown_topics: Vec::new(),
+            ..Default::default()
         }
     }
 
@@ -241,6 +200,7 @@ mod tests {
                 replicas: vec![1, 3],
                 adding_replicas: vec![3],
                 removing_replicas,
+                chiplog_move_rate: 0,
             };
             let ongoing = [(ClientTopicPartition::new("t", 0), reassignment)].into();
             raised_replicas(&current, &ongoing, 2).map(|it| Vec::from_iter(it.into_values()))

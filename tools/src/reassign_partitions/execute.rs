@@ -3,7 +3,7 @@
 use protocol::error::ErrorCode;
 use serde_json::json;
 
-use super::json_files::{self, ReassignmentJsonFile};
+use super::json_files::ReassignmentJsonFile;
 use super::log_dir_moves::{self, LogDirsByReplica};
 use super::requests::{self, CurrentReplicaAssignment, ReplicasByPartition};
 use super::{ReassignPartitionsCommandOptions, ReassignmentToolOutputWriter, plural, throttles};
@@ -28,7 +28,8 @@ pub fn execute(
     out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     plan.check_executable()?;
-    let ongoing = requests::ongoing(client)?;
+    let all_ongoing = requests::ongoing(client)?;
+    let ongoing = requests::of_operators(all_ongoing.clone());
     if !options.additional && !ongoing.is_empty() {
         return Err(ToolError::Terse(OTHERS_IN_PROGRESS.to_owned()));
     }
@@ -38,12 +39,14 @@ pub fn execute(
         note!("All brokers of a plan must be running. These are: {running}");
         return Err(ToolError::message(format!("Unknown broker id {id}")));
     }
-    let current = current.with_all_topics()?.without_added_replicas(&ongoing);
+    let current = current
+        .with_all_topics()?
+        .without_added_replicas(&all_ongoing);
     let before = replicas_before(plan, &current)?;
     if options.disallow_replication_factor_change {
         check_replication_factors(&before, &plan.replicas)?;
     }
-    let rollback = json_files::format(&before);
+    let rollback = ReassignmentJsonFile::of(before).format();
     out.json(&rollback)?;
     out.line(format_args!(
         "Current partition replica assignment\n\n{rollback}\n\n\

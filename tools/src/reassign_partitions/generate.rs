@@ -1,33 +1,21 @@
-//! `reassign-partitions --generate`: proposes new replicas, in Kafka's pattern or with the fewest bytes moved.
+//! `reassign-partitions --generate`: proposes new replicas, in Kafka's pattern or with the planner.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use controller::balance::Scope;
 use controller::{ReplicaPlacementBroker, ZkReplicaPlanner};
-use indicatif::BinaryBytes;
 use protocol::ids::BrokerId;
 
-use super::planner::{self, PartitionBeforeReassignment, ReassignmentDrainOrBalanceMode};
+use super::json_files::{self, ReassignmentJsonFile};
+use super::planning::Measured;
 use super::requests::{self, CurrentReplicaAssignment, ReplicasByPartition};
-use super::{
-    ReassignPartitionsCommandOptions, ReassignmentToolOutputWriter, json_files, log_dir_moves,
-    plural,
-};
+use super::{ReassignPartitionsCommandOptions, ReassignmentToolOutputWriter};
 use crate::connection_options::required;
 use crate::input_file;
 use crate::json_input::duplicates;
-use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
-use crate::table::TextTable;
 use crate::tool_error::{ToolError, ToolResult};
 use client::join::join;
-use client::{ClientTopicPartition, ToolClientError, ToolClusterClient, note, terminal};
-
-/// What a broker has before or after a reassignment.
-#[derive(Clone, Copy, Default)]
-struct BrokerReplicaTotals {
-    replicas: usize,
-    preferred_leaders: usize,
-    bytes: u64,
-}
+use client::{ClientTopicPartition, ToolClusterClient, note};
 
 /// Prints the current and the proposed replicas. With `--drain` and `--balance` they are those of the partitions that
 /// change.
@@ -51,20 +39,20 @@ pub fn generate(
     let current = CurrentReplicaAssignment::describe(client, topics.as_ref())?.with_all_topics()?;
     let ongoing = requests::ongoing(client)?;
     let current = current.without_added_replicas(&ongoing);
+    let ongoing = requests::of_operators(ongoing);
     if is_minimal && let Some(at) = ongoing.keys().find(|at| current.replicas.contains_key(at)) {
         return Err(ToolError::message(format!(
             "Partition {at} is being reassigned. Wait for the end of that reassignment, or cancel it."
         )));
     }
-    let (mut before, proposed) = (
-        current.replicas.clone(),
-        match is_minimal {
-            true => with_fewest_bytes(client, &current, listed, options)?,
-            false => in_kafkas_pattern(&current, &listed.unwrap_or_default(), options)?,
-        },
-    );
-    before.retain(|at, _| proposed.contains_key(at));
-    let (before, proposed) = (json_files::format(&before), json_files::format(&proposed));
+    let files = match is_minimal {
+        true => with_planner(client, &current, listed, options)?,
+        false => {
+            let proposed = in_kafkas_pattern(&current, &listed.unwrap_or_default(), options)?;
+            [current.replicas, proposed].map(ReassignmentJsonFile::of)
+        }
+    };
+    let [before, proposed] = files.map(|it| it.format());
     out.json(&proposed)?;
     Ok(out.line(format_args!(
         "Current partition replica assignment\n{before}\n\n\
@@ -98,32 +86,25 @@ fn in_kafkas_pattern(
     Ok(proposed)
 }
 
-/// Returns the new replicas of the partitions that change, and prints a summary to standard error.
-fn with_fewest_bytes(
+/// Returns the partitions that change, before and after, and prints a summary to standard error.
+fn with_planner(
     client: &mut ToolClusterClient,
     current: &CurrentReplicaAssignment,
     listed: Option<BTreeSet<i32>>,
     options: &ReassignPartitionsCommandOptions,
-) -> ToolResult<ReplicasByPartition> {
-    let remaining = running_brokers(current, &remaining_ids(current, listed, options)?, options)?;
-    let partitions = with_sizes(client, current)?;
-    let scope = match options.balance {
-        true => ReassignmentDrainOrBalanceMode::Balance,
-        false => ReassignmentDrainOrBalanceMode::Drain,
-    };
-    let bar = ToolProgressBar::new("Planning", ProgressBarUnit::Percent, 0);
-    let mut total = 0;
-    let planned = planner::plan(&partitions, &remaining, scope, &mut |left| {
-        total = left.max(total);
-        bar.set_total(total as u64);
-        bar.set_position((total - left) as u64);
-    });
-    drop(bar);
-    let planned = planned.map_err(|error| ToolError::Message(error.to_string()))?;
-    print_summary(&partitions, &planned, &remaining)?;
-    let pairs = partitions.into_iter().zip(planned);
-    let changed = pairs.filter(|(partition, replicas)| partition.replicas != *replicas);
-    Ok(changed.map(|(it, replicas)| (it.at, replicas)).collect())
+) -> ToolResult<[ReassignmentJsonFile; 2]> {
+    let remaining = remaining_ids(current, listed, options)?;
+    running_brokers(current, &remaining, options)?;
+    let mut measured = Measured::ask(client, current, &(&current.brokers() - &remaining))?;
+    if options.disable_rack_aware {
+        (measured.cluster.brokers.iter_mut()).for_each(|it| it.rack = None);
+    }
+    let plan = measured.plan(match options.balance {
+        true => Scope::Balance,
+        false => Scope::Drain,
+    })?;
+    measured.print_summary(&plan)?;
+    Ok(measured.files_of(&plan))
 }
 
 /// The brokers that have the replicas afterwards. All of them run: `--execute` rejects others.
@@ -132,8 +113,7 @@ fn remaining_ids(
     listed: Option<BTreeSet<i32>>,
     options: &ReassignPartitionsCommandOptions,
 ) -> ToolResult<BTreeSet<i32>> {
-    let hosts = current.replicas.values().flatten();
-    let known: BTreeSet<i32> = hosts.chain(current.racks.keys()).copied().collect();
+    let known = current.brokers();
     let drained = options
         .drain
         .as_deref()
@@ -173,87 +153,6 @@ fn running_brokers<'a>(
              replica assignment without rack information.",
         )),
     }
-}
-
-fn with_sizes(
-    client: &mut ToolClusterClient,
-    current: &CurrentReplicaAssignment,
-) -> Result<Vec<PartitionBeforeReassignment>, ToolClientError> {
-    let replicas = current.replicas.iter();
-    let replicas = replicas.flat_map(|(at, ids)| ids.iter().map(move |id| (*id, at)));
-    let logs = log_dir_moves::describe(client, replicas.filter(|(id, _)| current.is_running(*id)))?;
-    let sizes = log_dir_moves::partition_sizes(&logs);
-    let unseen: Vec<_> = current
-        .replicas
-        .keys()
-        .filter(|at| !sizes.contains_key(at))
-        .collect();
-    if let Some(at) = unseen.first() {
-        let count = unseen.len();
-        note!(
-            "WARN No running broker has a log of {count} partition{}, such as {at}. A partition cannot be \
-             copied until it has a leader.",
-            plural(count)
-        );
-    }
-    let partitions = current
-        .replicas
-        .iter()
-        .map(|(at, replicas)| PartitionBeforeReassignment {
-            at: at.clone(),
-            replicas: replicas.clone(),
-            bytes: sizes.get(at).copied().unwrap_or(0),
-        });
-    Ok(partitions.collect())
-}
-
-fn print_summary(
-    partitions: &[PartitionBeforeReassignment],
-    planned: &[Vec<i32>],
-    remaining: &[ReplicaPlacementBroker<'_>],
-) -> ToolResult {
-    let brokers = remaining.iter().map(|it| (it.id.0, Default::default()));
-    let mut totals: BTreeMap<i32, [BrokerReplicaTotals; 2]> = brokers.collect();
-    let (mut moves, mut bytes, mut leaders) = (0, 0u64, 0);
-    for (partition, after) in partitions.iter().zip(planned) {
-        for (side, replicas) in [&partition.replicas, after].into_iter().enumerate() {
-            for (position, id) in replicas.iter().enumerate() {
-                let total = &mut totals.entry(*id).or_default()[side];
-                total.replicas += 1;
-                total.preferred_leaders += usize::from(position == 0);
-                total.bytes = total.bytes.saturating_add(partition.bytes);
-            }
-        }
-        for _ in after.iter().filter(|id| !partition.replicas.contains(id)) {
-            moves += 1;
-            bytes = bytes.saturating_add(partition.bytes);
-        }
-        leaders += usize::from(partition.replicas.first() != after.first());
-    }
-    let mut table = TextTable::new(&["Broker", "Replicas", "Preferred", "Size"]);
-    for (id, [before, after]) in totals {
-        table.push(vec![
-            id.to_string(),
-            format!("{} -> {}", before.replicas, after.replicas),
-            format!(
-                "{} -> {}",
-                before.preferred_leaders, after.preferred_leaders
-            ),
-            format!(
-                "{} -> {}",
-                BinaryBytes(before.bytes),
-                BinaryBytes(after.bytes)
-            ),
-        ]);
-    }
-    table.print(false, &mut terminal::stderr())?;
-    note!(
-        "The plan copies {} in {moves} replica{}, and changes {leaders} preferred leader{}.",
-        BinaryBytes(bytes),
-        plural(moves),
-        plural(leaders)
-    );
-    Ok(())
 }
 
 fn broker_ids(list: &str) -> ToolResult<BTreeSet<i32>> {

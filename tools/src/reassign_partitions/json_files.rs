@@ -90,6 +90,25 @@ impl ReassignmentJsonFile {
         }))
     }
 
+    /// Formats it, with the fields in Kafka's order.
+    pub fn format(&self) -> String {
+        let entries = self.replicas.iter().map(|(at, replicas)| {
+            let log_dirs = replicas.iter().map(|&broker| {
+                let at = at.clone();
+                let named = self.log_dirs.get(&TopicPartitionReplica { broker, at });
+                named.map_or(ANY_LOG_DIR, String::as_str)
+            });
+            format!(
+                r#"{{"topic":{},"partition":{},"replicas":{},"log_dirs":{}}}"#,
+                json!(at.topic),
+                at.partition,
+                json!(replicas),
+                Value::from_iter(log_dirs)
+            )
+        });
+        format!(r#"{{"version":1,"partitions":[{}]}}"#, join(entries, ","))
+    }
+
     pub fn topics(&self) -> BTreeSet<&str> {
         self.replicas.keys().map(|at| at.topic.as_str()).collect()
     }
@@ -111,20 +130,6 @@ pub fn parse_topics(text: &str) -> ToolResult<Vec<String>> {
             "List of topics to reassign contains duplicate entries: [{twice}]"
         ))),
     }
-}
-
-/// Formats a reassignment, with the fields in Kafka's order.
-pub fn format(replicas: &ReplicasByPartition) -> String {
-    let entries = replicas.iter().map(|(at, replicas)| {
-        format!(
-            r#"{{"topic":{},"partition":{},"replicas":{},"log_dirs":{}}}"#,
-            json!(at.topic),
-            at.partition,
-            json!(replicas),
-            json!(vec![ANY_LOG_DIR; replicas.len()])
-        )
-    });
-    format!(r#"{{"version":1,"partitions":[{}]}}"#, join(entries, ","))
 }
 
 /// The list `name`. Kafka's tool takes a missing one as empty, and so reports success for a wrong file.
@@ -212,7 +217,7 @@ mod tests {
                 }
             }
             if let Ok(file) = ReassignmentJsonFile::parse(&String::from_iter(text)) {
-                let again = ReassignmentJsonFile::parse(&format(&file.replicas)).unwrap();
+                let again = ReassignmentJsonFile::parse(&file.format()).unwrap();
                 assert_eq!(again.replicas, file.replicas, "seed {seed}");
                 accepted += 1;
             }

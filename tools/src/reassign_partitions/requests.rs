@@ -18,11 +18,12 @@ pub type ReplicasByPartition = BTreeMap<ClientTopicPartition, Vec<i32>>;
 pub type OngoingReassignments = BTreeMap<ClientTopicPartition, OngoingPartitionReassignment>;
 
 /// The running brokers, and the replicas of some topics.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct CurrentReplicaAssignment {
     /// The rack of each running broker.
     pub racks: BTreeMap<i32, Option<String>>,
     pub replicas: ReplicasByPartition,
+    pub leaderless: BTreeSet<ClientTopicPartition>,
     /// The topics that were asked for and do not exist.
     pub unknown_topics: Vec<String>,
 }
@@ -60,6 +61,9 @@ impl CurrentReplicaAssignment {
             }
             for partition in topic.partitions {
                 let at = ClientTopicPartition::new(name.as_ref(), partition.partition_index);
+                if partition.leader_id < 0 {
+                    current.leaderless.insert(at.clone());
+                }
                 current.replicas.insert(at, partition.replica_nodes);
             }
         }
@@ -89,6 +93,12 @@ impl CurrentReplicaAssignment {
         self
     }
 
+    /// Those that run or have replicas.
+    pub fn brokers(&self) -> BTreeSet<i32> {
+        let hosts = self.replicas.values().flatten();
+        hosts.chain(self.racks.keys()).copied().collect()
+    }
+
     pub fn is_running(&self, broker: i32) -> bool {
         self.racks.contains_key(&broker)
     }
@@ -112,6 +122,12 @@ pub fn ongoing(client: &mut ToolClusterClient) -> ClientResult<OngoingReassignme
         }
         Ok(all)
     })
+}
+
+/// Leaves out the moves of the controller's balancer. They have their own throttle, and a plan may replace them.
+pub fn of_operators(mut ongoing: OngoingReassignments) -> OngoingReassignments {
+    ongoing.retain(|_, it| it.chiplog_move_rate == 0);
+    ongoing
 }
 
 /// Starts reassignments, and cancels those without replicas. Returns a line for each partition that is rejected.

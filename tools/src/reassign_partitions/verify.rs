@@ -88,7 +88,7 @@ impl<'a> ReassignmentPlanStatus<'a> {
         plan: &'a ReassignmentJsonFile,
     ) -> ClientResult<Self> {
         // In this order, a reassignment that ends in between is not taken for a cancelled one.
-        let ongoing = requests::ongoing(client)?;
+        let ongoing = requests::of_operators(requests::ongoing(client)?);
         Ok(ReassignmentPlanStatus {
             plan,
             ongoing,

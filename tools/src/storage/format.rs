@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use client::note;
-use config::NodeStorageSettings;
+use config::{FORMAT_RELEASE_DEFAULT, NodeStorageSettings};
 use controller::MetadataRecord;
 use controller::image::METADATA_VERSION;
 use controller::release_levels::own_first_features;
@@ -140,6 +140,29 @@ pub fn run(options: &StorageFormatCommandOptions, out: &mut dyn Write) -> ToolRe
 }
 
 impl StorageFormatCommandOptions {
+    /// For a node of a dynamic quorum, given its file. `voters` are the first ones, if it is among them. `credentials`
+    /// are separated by spaces.
+    pub fn of_new_node(
+        (config, cluster_id): (&Path, &str),
+        release: Option<&str>,
+        voters: Option<&str>,
+        credentials: &str,
+    ) -> Self {
+        Self {
+            node: StorageToolConfigOption {
+                config: config.to_owned(),
+            },
+            cluster_id: cluster_id.to_owned(),
+            add_scram: credentials.split_whitespace().map(String::from).collect(),
+            ignore_formatted: false,
+            release_version: Some(release.unwrap_or(FORMAT_RELEASE_DEFAULT).to_owned()),
+            feature: Vec::new(),
+            standalone: false,
+            no_initial_controllers: voters.is_none(),
+            initial_controllers: voters.map(String::from),
+        }
+    }
+
     fn plan<'a>(
         &'a self,
         settings: &'a NodeStorageSettings,

@@ -1,0 +1,201 @@
+//! Shows: the controller fills a new broker at the rate, and replaces a destroyed one although it is killed meanwhile. The
+//! clients see no anomaly. `retire` continues after an interruption. In `long` a broker evens out its disks.
+
+use std::time::Instant;
+
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, KraftVoterSource};
+use chiplog_tests::node::Setup;
+use chiplog_tests::state::{SOON, reach_sparingly};
+use serde_json::Value;
+
+use super::combined;
+use super::growth::numbered_load::{NumberedLoad, PARTITIONS, TOPIC};
+
+const RATE: u64 = 8_000_000;
+/// The size of each partition of the topic `large`.
+const LARGE_BYTES: u64 = 8_000_000;
+
+fn balancing(setup: Setup) -> Setup {
+    (setup.set("chiplog.balance.enable", "true"))
+        .set("chiplog.balance.wait.ms", "10000")
+        .set("chiplog.balance.bytes.per.second", &RATE.to_string())
+}
+
+/// Three combined nodes with four large partitions.
+fn start(adapt: fn(Setup) -> Setup) -> Cluster {
+    let cluster = Cluster::start(ClusterOptions {
+        adapt: &|_, setup| adapt(setup),
+        ..combined(KraftVoterSource::Static)
+    });
+    for number in 0..4 {
+        let topic = format!("large-{number}");
+        cluster.create_topic_on(&topic, &[1, 2, 3], 2);
+        let line = format!("{}\n", "x".repeat(100_000));
+        let lines = line.repeat(LARGE_BYTES as usize / line.len());
+        let produce = format!("console-producer --topic {topic}");
+        cluster.run_with_input(1, &produce, &lines).succeeded();
+    }
+    cluster
+}
+
+fn add_broker(cluster: &mut Cluster, id: i32, adapt: fn(Setup) -> Setup) {
+    let setup = adapt(cluster.setup(id, BrokerKind::Chiplog));
+    cluster.add(vec![(id, setup)]);
+}
+
+/// Returns what `chiplog cluster` has of the balancer.
+fn wait_for_balancer(cluster: &Cluster, asked: i32, states: &[&str]) -> Value {
+    reach_sparingly(&format!("the balancer is {states:?}"), 2 * SOON, || {
+        let report = cluster.run(asked, "cluster --output json").output;
+        let balancer = serde_json::from_str::<Value>(&report).ok()?["balancer"].take();
+        states
+            .contains(&balancer["state"].as_str()?)
+            .then_some(balancer)
+    })
+}
+
+/// The disk of this machine may be more than 80% full.
+const AT_REST: &[&str] = &["AtRest", "CannotRelieve"];
+
+fn large_replicas_on(cluster: &Cluster, asked: i32, id: i32) -> usize {
+    let partitions = cluster[asked].describe().unwrap().partitions.into_iter();
+    (partitions.filter(|it| it.topic.starts_with("large") && it.in_sync.contains(&id))).count()
+}
+
+#[test]
+fn a_new_broker_is_filled_and_a_destroyed_one_replaced() {
+    let mut cluster = start(balancing);
+    cluster.create_topic(TOPIC, PARTITIONS);
+    let load = NumberedLoad::start(&cluster.bootstrap());
+    wait_for_balancer(&cluster, 1, AT_REST);
+    let begin = Instant::now();
+    add_broker(&mut cluster, 4, balancing);
+    reach_sparingly("the new broker has its share", SOON, || {
+        (large_replicas_on(&cluster, 1, 4) == 3).then_some(())
+    });
+    // The imbalance has to last for 2 s, and a fetch of 1 MB is not delayed.
+    let least = 2.0 + (3 * (LARGE_BYTES - 1_500_000)) as f64 / RATE as f64;
+    assert!(begin.elapsed().as_secs_f64() > least);
+    wait_for_balancer(&cluster, 1, AT_REST);
+    let controller = cluster.active_controller();
+    cluster[controller].wait_for_line(&[
+        "moving a partition to balance the ",
+        "partition=large-",
+        "4 bytes=",
+    ]);
+    assert!(
+        cluster
+            .run(1, "cluster")
+            .succeeded()
+            .contains("\nThe balancer ")
+    );
+
+    drop(cluster.remove(4));
+    let other = controller % 3 + 1;
+    cluster[controller]
+        .wait_for_line(&["moving a partition to replace a replica of a broker that is gone"]);
+    cluster[controller].kill();
+    cluster[controller].start_again();
+    cluster.wait_until_says(other, "all partitions have three replicas", |it| {
+        (it.partitions.iter()).all(|it| it.replicas.len() == 3 && it.in_sync.len() == 3)
+    });
+    wait_for_balancer(&cluster, other, AT_REST);
+    load.wait_for_progress("at the end");
+    load.finish();
+    cluster.assert_replicas_are_equal();
+}
+
+#[test]
+fn retiring_continues_a_drain_and_removes_its_throttles() {
+    let mut cluster = start(|it| it);
+    add_broker(&mut cluster, 4, |it| it);
+    let plan = cluster.run(1, "reassign-partitions --generate --balance --output json");
+    assert!(
+        plan.errors.contains("0 B -> 22.") && plan.errors.contains(" in 3 replicas"),
+        "{plan:?}"
+    );
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, plan.succeeded()).unwrap();
+    let with_plan = format!(
+        "reassign-partitions --reassignment-json-file {}",
+        file.path().display()
+    );
+    cluster
+        .run(1, &format!("{with_plan} --execute --wait"))
+        .succeeded();
+    let refused = cluster.run(1, "cluster retire 3");
+    assert!(
+        refused.exit == 1 && refused.errors.contains("static quorum"),
+        "{refused:?}"
+    );
+
+    let mut interrupted = std::process::Command::new(chiplog_tests::paths::chiplog_command());
+    interrupted.args(["cluster", "retire", "4", "--throttle", "1000"]);
+    let mut interrupted = interrupted
+        .env("CHIPLOG_BOOTSTRAP_SERVER", cluster.bootstrap())
+        .spawn()
+        .unwrap();
+    cluster.wait_until_says(1, "replicas are being added", |it| {
+        it.partitions.iter().any(|it| it.replicas.len() == 4)
+    });
+    interrupted.kill().unwrap();
+    interrupted.wait().unwrap();
+    cluster.run(1, "cluster retire 4 --no-wait").succeeded();
+    assert_eq!(
+        [1, 2, 3, 4].map(|id| large_replicas_on(&cluster, 1, id)),
+        [4, 4, 4, 0]
+    );
+    cluster[4].stop();
+    assert!(
+        cluster
+            .run(1, "cluster retire 4")
+            .succeeded()
+            .contains("Node 4 is retired.")
+    );
+    reach_sparingly("no throttle is left", SOON, || {
+        let described = ["--broker 1", "--entity-type topics"].map(|it| {
+            cluster
+                .run(1, &format!("configs --describe {it}"))
+                .succeeded()
+        });
+        (!described.concat().contains("throttled")).then_some(())
+    });
+}
+
+mod long {
+    use chiplog_tests::loop_disk::LoopDisk;
+
+    use super::*;
+
+    #[test]
+    fn a_broker_moves_logs_off_its_full_disk() {
+        let Some(disks) = [(); 2]
+            .map(|()| LoopDisk::mount_of("ext4", 512 << 20))
+            .into_iter()
+            .collect::<Option<Vec<_>>>()
+        else {
+            return;
+        };
+        let [full, other] = [0, 1].map(|it| disks[it].log_directory());
+        let log_dirs = format!("{},{}", full.display(), other.display());
+        let cluster = Cluster::start(ClusterOptions {
+            adapt: &|id, setup| match balancing(setup) {
+                setup if id == 2 => setup.set("log.dirs", &log_dirs),
+                setup => setup,
+            },
+            ..combined(KraftVoterSource::Static)
+        });
+        // Broker 2 uses its two directories in turn.
+        for topic in ["t", "u"] {
+            cluster.create_topic_on(topic, &[1, 2, 3], 2);
+            cluster.produce(1, topic, &[b"record"]);
+        }
+        let ballast = vec![1; disks[0].available_bytes() as usize - (90 << 20)];
+        std::fs::write(full.with_file_name("ballast"), ballast).unwrap();
+        cluster[2].wait_for_line(&["moving a log to fill the disks of this broker evenly"]);
+        reach_sparingly("both logs are on the other disk", SOON, || {
+            (other.join("t-0").exists() && other.join("u-0").exists()).then_some(())
+        });
+        wait_for_balancer(&cluster, 1, &["CannotRelieve"]);
+    }
+}
