@@ -10,6 +10,7 @@ pub(crate) mod cut_segments;
 pub(crate) mod directory_presence;
 pub(crate) mod failed_directories;
 pub(crate) mod full_disks;
+mod patch_segments;
 pub(crate) mod producer_expiry;
 pub(crate) mod reopen_logs;
 pub(crate) mod retention;

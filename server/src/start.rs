@@ -162,7 +162,7 @@ async fn run_node(
     directory_presence::start(shard);
     full_disks::start(&shard.node.directories);
     set_aside::start(&shard.node);
-    verify_segments::start(&shard.node);
+    verify_segments::start(shard);
     if shard.node.metadata_mode.has_other_brokers() {
         ring::spawn(broker::outbound::endpoint::prefetch_forever(shard.clone()));
     }

@@ -3,6 +3,7 @@
 
 mod controller;
 mod coordinators;
+mod damaged_segments;
 mod fail_over;
 mod first_client;
 mod hand_over;

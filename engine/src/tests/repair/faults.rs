@@ -24,12 +24,70 @@ pub(in crate::tests) fn prepare(root: &Path) {
         &root.join("compacted"),
     );
     fs::write(root.join("damaged/copy.log"), batch(1, 1)).unwrap();
+    let patched = root.join("patched/t-0");
+    fs::create_dir_all(&patched).unwrap();
+    fs::write(
+        patched.join(format!("{:020}.log", 0)),
+        vec![7; batch(1, 1).len()],
+    )
+    .unwrap();
+    fs::write(patched.join(format!("{:020}.log", 1)), []).unwrap();
+}
+
+fn patch_a_batch(partition: &Path) -> std::io::Result<()> {
+    let segment = &closed::segments(partition)?[0];
+    let finding = closed::first_damage(segment, &mut drop)?;
+    let Some(mut patch) = finding.and_then(|it| crate::verify::Patch::of(segment, &it)) else {
+        return Ok(());
+    };
+    patch.add(&batch(1, 1)).unwrap();
+    patch.write(&crate::LogDirectoryHealth::default())
+}
+
+#[test]
+fn patches_restore_the_bytes_of_a_segment_or_are_refused() {
+    let mut patched = 0;
+    for seed in test_rng::seeds(20, 500) {
+        let (original, rng) = (
+            random_log(seed, 60, Policy::Delete),
+            &mut Rng::scrambled(seed),
+        );
+        let (test, base) = (copy_of(&original), original.bases()[1]);
+        let [intact, path] = [&original, &test].map(|it| it.path(base, SegmentFileKind::Log));
+        let (intact, mut damaged) = (fs::read(intact).unwrap(), fs::read(&path).unwrap());
+        let at = rng.below(damaged.len());
+        (damaged.iter_mut().skip(at).take(1 + rng.below(300_usize))).for_each(|it| *it ^= 0x55);
+        fs::write(&path, damaged).unwrap();
+        let segment = &closed::segments(&test.directory).unwrap()[1];
+        let finding = closed::first_damage(segment, &mut drop).unwrap();
+        let Some((finding, mut patch)) =
+            finding.and_then(|it| Some((it.clone(), crate::verify::Patch::of(segment, &it)?)))
+        else {
+            continue;
+        };
+        let bytes = finding.bytes.start as usize..finding.bytes.end as usize;
+        let wrong = [
+            &intact[bytes.end..],
+            &fs::read(&path).unwrap()[bytes.start..],
+        ]
+        .map(|it| patch.clone().add(it));
+        assert!(wrong.iter().all(Result::is_err), "seed {seed}");
+        patch.add(&intact[bytes.start..]).unwrap();
+        patch.write(&crate::LogDirectoryHealth::default()).unwrap();
+        assert!(
+            fs::read(&path).unwrap()[bytes.clone()] == intact[bytes],
+            "seed {seed}"
+        );
+        patched += 1;
+    }
+    assert!(patched >= 15, "{patched}");
 }
 
 pub(in crate::tests) fn use_all_calls(root: &Path) -> std::io::Result<()> {
     let partition = root.join("damaged/t-0");
     closed::partitions(&root.join("damaged"))?;
     closed::first_damage(&closed::segments(&partition)?[0], &mut drop)?;
+    patch_a_batch(&root.join("patched/t-0"))?;
     Selection::of(&root.join("damaged/copy.log"))?;
     crate::verify::verify(&Partition::at(&root.join("compacted/t-0"))?, &mut drop)?;
     let mut plan = Plan::new(&partition, None, &mut drop)?;

@@ -35,6 +35,24 @@ impl Partition {
         self.wait_until(|state| state.cleaner.is_idle()).await;
     }
 
+    /// Runs a blocking call on a thread of the log's disk, while nothing else changes closed segments. Appends go on.
+    /// `None` unless the log is open in `directory`.
+    pub async fn change_segments<T: Send + 'static>(
+        &self,
+        directory: &std::path::Path,
+        change: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        self.wait_until(|state| state.cleaner.try_begin()).await;
+        let log = self.log().ok().filter(|it| it.directory() == directory);
+        let outcome = match log.map(|it| it.disk()) {
+            Some(disk) => Some(disk.offload(ring::DiskCallKind::Slow, change).await),
+            None => None,
+        };
+        self.state.borrow_mut().cleaner = Cleaner::Idle;
+        self.changed.notify();
+        outcome
+    }
+
     /// Waits for the tasks that change the files, and prevents new ones. `None` if the partition is closed.
     pub async fn hold(self: &Rc<Self>) -> Option<FilesGuard> {
         // The cleaner first, because a task that deletes old segments may wait for the writer.
