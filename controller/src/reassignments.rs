@@ -8,7 +8,7 @@ use crate::cordons::check_not_cordoned;
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::{MetadataImage, PartitionImage};
 use crate::partition_change::TargetReplicasLeaderAndIsr;
-use crate::record::MetadataRecord;
+use crate::record::{MetadataRecord, PartitionChangeRecord};
 use crate::topics::{check_assignment, within_limit};
 
 /// The index of a partition and its new replicas; `None` cancels the reassignment in progress.
@@ -46,7 +46,8 @@ pub fn reassign_with(
     let mut messages = ErrorMessageBudget::default();
     for (name, requests) in topics {
         let results = requests.iter().map(|(index, replicas)| {
-            let result = reassign_one(&image, name, *index, replicas.as_deref(), factor);
+            let result = reassign_one(&image, name, *index, replicas.as_deref(), factor)
+                .map(|record| record.or_else(|| taken_over(&image, name, *index)));
             if let Ok(Some(record)) = &result {
                 image.apply(record).expect("the partition exists");
             }
@@ -58,6 +59,18 @@ pub fn reassign_with(
         outcome.push((name.clone(), results.collect()));
     }
     within_limit(records, outcome)
+}
+
+/// Makes a move of the balancer that of the operator who has asked for the same replicas.
+fn taken_over(image: &MetadataImage, name: &str, index: i32) -> Option<MetadataRecord> {
+    let topic = image.topic(name)?;
+    let now = (topic.partition(PartitionIndex(index))).filter(|it| it.move_rate > 0)?;
+    Some(MetadataRecord::PartitionChange(PartitionChangeRecord {
+        partition_id: index,
+        topic_id: topic.id,
+        adding_replicas: Some(now.adding.iter().map(|it| it.0).collect()),
+        ..Default::default()
+    }))
 }
 
 pub(crate) fn reassign_one(

@@ -45,6 +45,8 @@ impl PerShardService for LogDirMoves {}
 pub struct LogDirMove {
     partition: Rc<Partition>,
     to: Uuid,
+    /// The end of the log when the move began.
+    first_end: Offset,
     /// `None` while a task works on the copy.
     copy: RefCell<Option<Log>>,
     seen: RefCell<FutureLogSizeAndOffsets>,
@@ -141,6 +143,7 @@ fn begin(
     let log_move = Rc::new(LogDirMove {
         partition: partition.clone(),
         to,
+        first_end: partition.log().map_or(Offset(0), |it| it.log_end_offset()),
         seen: RefCell::new(FutureLogSizeAndOffsets::of(shard, &copy)),
         copy: RefCell::new(Some(copy)),
         is_stopped: Cell::new(false),

@@ -288,7 +288,10 @@ impl MetadataImage {
             &record.adding_replicas,
         ];
         if record.chiplog_move_rate != 0 || lists.iter().any(|it| it.is_some()) {
-            next.move_rate = record.chiplog_move_rate.unsigned_abs();
+            next.move_rate = match next.is_reassigning() {
+                true => record.chiplog_move_rate.unsigned_abs(),
+                false => 0,
+            };
         }
         // A controller of Kafka does not maintain chiplog's lists, so its change ends them.
         let may_outdate =

@@ -26,7 +26,7 @@ use self::moves::Moves;
 pub use self::reports::{MEASURE_INTERVAL, Reports};
 use super::leadership::partitions;
 use crate::balance::{self, Reason, Scope, disks};
-use crate::image::MetadataImage;
+use crate::image::{MetadataImage, PartitionImage};
 
 /// The time between two calls of [`Balancer::review`].
 pub const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
@@ -55,6 +55,8 @@ struct Term {
     planned: Option<(Instant, Scope, State)>,
     /// Each plan since then was worth carrying out.
     uneven_since: Option<Instant>,
+    /// The brokers that were gone, and the disks that were too full, at the last review.
+    needs: usize,
     /// The balancer is off, and none of its moves is left.
     is_cleared: bool,
 }
@@ -93,6 +95,10 @@ impl Balancer {
     pub fn stand_by(&mut self, image: &MetadataImage, now: Instant) {
         self.term = Term::default();
         self.note_active(image, now);
+        let away = image.brokers().filter(|it| !it.is_active()).count();
+        if are_too_many(away, image) {
+            self.counted_from = now;
+        }
     }
 
     /// Decides what is to be done now. Unless [`Reports::any_enables`], it returns at once.
@@ -116,8 +122,7 @@ impl Balancer {
             has_operator |= it.is_reassigning() && it.move_rate == 0;
         }
         let away = Vec::from_iter(hosts.into_iter().filter(|it| !image.is_active(*it)));
-        let active = image.brokers().filter(|it| it.is_active()).count();
-        let too_many = !away.is_empty() && 2 * away.len() >= active;
+        let too_many = are_too_many(away.len(), image);
         if too_many {
             self.counted_from = now;
         }
@@ -182,7 +187,10 @@ impl Term {
     fn review(&mut self, situation: Situation<'_>, scope: Result<Scope, State>) -> Review {
         self.is_cleared = false;
         self.measurements.update(situation);
-        if self.planned.map(|it| it.1) != scope.ok() {
+        // The rest of a plan may take hours, for which a new need does not wait.
+        let needs = situation.gone.len() + self.measurements.full_disks();
+        let has_new_need = needs > std::mem::replace(&mut self.needs, needs);
+        if has_new_need || self.planned.map(|it| it.1) != scope.ok() {
             self.pause(State::Off);
         }
         let (actions, mut status) = self.moves.advance(situation, &self.measurements);
@@ -212,13 +220,21 @@ impl Term {
         let mut plan = balance::plan(&known.cluster, scope);
         // A broker evens out its own disks.
         plan.moves.retain(|it| known.changes_brokers(it));
+        if scope == Scope::Drain {
+            (plan.moves).sort_by_key(|it| known.in_sync(situation.image, it));
+        }
+        let lacks_leader = |it: &PartitionImage| {
+            it.leader.is_none() && it.replicas.iter().any(|id| situation.gone.contains(id))
+        };
+        let is_stuck =
+            !plan.stranded.is_empty() || partitions(situation.image).any(|it| lacks_leader(it.2));
         let is_required = plan.moves.iter().any(|it| it.reason <= Reason::Racks);
         let is_better = plan.improvement > IMPROVEMENT_MIN && !plan.moves.is_empty();
         let since = self.uneven_since.take().unwrap_or(now);
         let mut disks = plan.after.iter().flat_map(|it| &it.disks);
         let state = match scope {
-            Scope::Drain if plan.stranded.is_empty() => State::Replacing,
-            Scope::Drain => State::CannotReplace,
+            Scope::Drain if is_stuck => State::CannotReplace,
+            Scope::Drain => State::Replacing,
             Scope::Balance if is_required || is_better => State::Watching,
             Scope::Balance if disks.any(|it| it.fill() > disks::FULL) => State::CannotRelieve,
             Scope::Balance => State::AtRest,
@@ -233,6 +249,11 @@ impl Term {
         self.planned = Some((now, scope, afterwards));
         afterwards
     }
+}
+
+/// Whether several brokers are away, and at least a third of all.
+fn are_too_many(away: usize, image: &MetadataImage) -> bool {
+    away >= 2 && 2 * away >= image.brokers().filter(|it| it.is_active()).count()
 }
 
 /// For how long an imbalance must last, given `chiplog.balance.wait.ms`. By default the logs that the last moves have

@@ -5,6 +5,7 @@
 use crate::directory::LogDirectory;
 use crate::disk;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// Size and free space of a file system, in bytes.
@@ -20,6 +21,11 @@ impl LogDirectory {
     /// Size and free space of this directory's file system.
     pub fn disk_space(&self) -> io::Result<DiskSpace> {
         DiskSpace::of(self.path())
+    }
+
+    /// The number of its file system.
+    pub fn device(&self) -> io::Result<u64> {
+        Ok(disk::metadata(self.path())?.dev())
     }
 }
 

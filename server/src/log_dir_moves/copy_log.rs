@@ -176,7 +176,10 @@ async fn wait_for_pace(shard: &Rc<Shard>, log_move: &LogDirMove) {
             live.replica_alter_log_dirs_io_max_bytes_per_second,
             live.replication.balance,
         ) {
-            (u64::MAX, Some(balance)) => balance.bytes_per_second.unsigned_abs(),
+            // Only for what the log had, since it may grow faster than that.
+            (u64::MAX, Some(balance)) if log_move.seen.borrow().end < log_move.first_end => {
+                balance.bytes_per_second.unsigned_abs()
+            }
             (rate, _) => rate,
         };
         let wait = move_rate(shard).delay(rate as f64, ring::timer::now());

@@ -27,35 +27,42 @@ struct ShardLogs {
 
 /// Runs on the metadata shard.
 pub async fn measure_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
-    let mut calm_since = ring::timer::now();
+    // Since when a disk may be relieved, and since when the disks may be evened out too.
+    let [mut free_since, mut rest_since] = [ring::timer::now(); 2];
     while !shard.is_stopping() {
         if let Some(settings) = status.balance.settings() {
             let shards = shard.on_all(async |it| logs_of(&it)).await;
-            let (node, paths) = (shard.node.clone(), shard.config.log_dirs.clone());
-            let calm = calm_time(Duration::from_millis(settings.wait_ms.unsigned_abs()));
-            if shards.iter().any(|it| it.has_moves) || !allows_moves(shard.node.balancer().state) {
-                calm_since = ring::timer::now();
+            let (now, state) = (ring::timer::now(), shard.node.balancer().state);
+            if shards.iter().any(|it| it.has_moves)
+                || shard.node.directories.is_one_unavailable()
+                || [State::Off, State::PartlyEnabled, State::Yielding].contains(&state)
+            {
+                [free_since, rest_since] = [now; 2];
+            } else if ![State::AtRest, State::Watching, State::CannotRelieve].contains(&state) {
+                rest_since = now;
             }
-            let is_calm = ring::timer::now() > calm_since + calm;
-            let (disks, moves) = ring::offload_concurrent(move || {
-                let disks = measure(&node, &paths, &shards);
-                let moves = is_calm.then(|| moves_between(&node, &disks));
-                (disks, moves.unwrap_or_default())
-            })
-            .await;
-            status.balance.set_disks(disks);
-            for requested in moves {
+            let calm = calm_time(Duration::from_millis(settings.wait_ms.unsigned_abs()));
+            let fill_min = match (now > free_since + calm, now > rest_since + calm) {
+                (false, _) => None,
+                (true, false) => Some(disks::FULL),
+                (true, true) => Some(0.0),
+            };
+            let (node, status) = (shard.node.clone(), status.clone());
+            let moves = ring::offload_concurrent(move || {
+                let measured = measure(&node, &shards);
+                let (sized, disks) = with_sizes(&node, &measured);
+                let emptiest = disks::emptiest(&disks, 0).map(|it| sized[it].directory_id);
+                let moves = fill_min.map(|it| moves_between(&sized, &disks, it));
+                status.balance.set_disks(measured, emptiest);
+                moves.unwrap_or_default()
+            });
+            for requested in moves.await {
                 start_move(&shard, requested).await;
-                calm_since = ring::timer::now();
+                [free_since, rest_since] = [now; 2];
             }
         }
         ring::timer::sleep(MEASURE_INTERVAL).await;
     }
-}
-
-/// Moves between disks wait for those between brokers, and for all that these wait for.
-fn allows_moves(state: State) -> bool {
-    [State::AtRest, State::Watching, State::CannotRelieve].contains(&state)
 }
 
 fn logs_of(shard: &Shard) -> ShardLogs {
@@ -70,12 +77,8 @@ fn logs_of(shard: &Shard) -> ShardLogs {
     }
 }
 
-/// The usable directories with their logs, and the traffic of those in the last interval. Blocking.
-fn measure(
-    node: &SharedNodeState,
-    paths: &[std::path::PathBuf],
-    shards: &[ShardLogs],
-) -> Vec<ChiplogDisk> {
+/// The directories with their logs, and the traffic of those in the last interval. A failed one has no id. Blocking.
+fn measure(node: &SharedNodeState, shards: &[ShardLogs]) -> Vec<ChiplogDisk> {
     let (image, interval) = (node.published.image(), node.traffic.interval(i64::MAX));
     let rows = interval.iter().flat_map(|(_, tables)| &tables.partitions);
     let rates: HashMap<_, _> = HashMap::from_iter(rows.filter_map(|row| {
@@ -93,27 +96,47 @@ fn measure(
             bytes_out: rates.bytes_out as i64,
         }
     };
-    let usable = (node.directories.states(paths).into_iter()).filter_map(|it| it.usable);
-    let disks = usable.map(|(directory_id, space)| {
+    let states = node.directories.states(&node.config.log_dirs);
+    let devices = (states.iter()).map(|it| node.directories.device_of(it.usable?.0));
+    let devices = Vec::from_iter(devices);
+    let disks = states.iter().zip(&devices).map(|(state, device)| {
+        let Some((directory_id, space)) = state.usable else {
+            return ChiplogDisk::default();
+        };
+        // Directories on one file system share its space.
+        let sharing = devices.iter().filter(|it| *it == device).count() as u64;
         let logs = shards.iter().flat_map(|it| &it.logs);
         ChiplogDisk {
             directory_id,
-            total_bytes: space.total_bytes.cast_signed(),
-            usable_bytes: space.usable_bytes.cast_signed(),
+            total_bytes: (space.total_bytes / sharing).cast_signed(),
+            usable_bytes: (space.usable_bytes / sharing).cast_signed(),
             logs: logs.filter(|it| it.1 == directory_id).map(log).collect(),
         }
     });
     disks.collect()
 }
 
-fn moves_between(node: &SharedNodeState, measured: &[ChiplogDisk]) -> Vec<RequestedLogDirMove> {
+/// The directories whose size is known, also as the planner takes them.
+fn with_sizes<'a>(
+    node: &SharedNodeState,
+    measured: &'a [ChiplogDisk],
+) -> (Vec<&'a ChiplogDisk>, Vec<Disk>) {
     let cordoned = node.directories.cordoned_ids();
-    let measured = Vec::from_iter(measured.iter().filter(|it| it.total_bytes > 0));
-    let disks = measured.iter().map(|it| Disk {
+    let disk = |it: &ChiplogDisk| Disk {
         total_bytes: it.total_bytes.unsigned_abs(),
         used_bytes: it.total_bytes.abs_diff(it.usable_bytes),
         is_cordoned: cordoned.contains(&it.directory_id),
-    });
+    };
+    let sized = measured.iter().filter(|it| it.total_bytes > 0);
+    sized.map(|it| (it, disk(it))).unzip()
+}
+
+/// Only those off disks that are fuller than `fill_min`.
+fn moves_between(
+    measured: &[&ChiplogDisk],
+    disks: &[Disk],
+    fill_min: f64,
+) -> Vec<RequestedLogDirMove> {
     let logs = measured.iter().enumerate().flat_map(|(disk, it)| {
         it.logs.iter().map(move |log| {
             let key = TopicIdPartition::new(log.topic_id, PartitionIndex(log.partition_index));
@@ -121,8 +144,9 @@ fn moves_between(node: &SharedNodeState, measured: &[ChiplogDisk]) -> Vec<Reques
             (key, disks::Log { disk, bytes })
         })
     });
-    let (keys, logs): (Vec<_>, _) = logs.unzip();
-    let moves = disks::moves_between(disks.collect(), logs).into_iter();
+    let movable = logs.filter(|(_, log)| disks[log.disk].fill() > fill_min);
+    let (keys, logs): (Vec<_>, _) = movable.unzip();
+    let moves = disks::moves_between(disks.to_vec(), logs).into_iter();
     Vec::from_iter(moves.map(|(log, to)| RequestedLogDirMove {
         key: keys[log],
         to: measured[to].directory_id,

@@ -72,7 +72,7 @@ impl Action {
     fn record(&self, image: &MetadataImage) -> Option<MetadataRecord> {
         let topic = image.topic_by_id(self.topic)?;
         let now = (topic.partition(self.index)).filter(|it| it.partition_epoch == self.epoch)?;
-        let reassign = |replicas| {
+        let reassign = |replicas: Option<&[BrokerId]>| {
             let factor = ReplicationFactorChange::Forbidden;
             reassign_one(image, &topic.name, self.index.0, replicas, factor).ok()?
         };
@@ -92,8 +92,23 @@ impl Action {
                 reordered => reordered,
             }),
             Change::Rate(rate) => Some(with_rate(*rate, PartitionChangeRecord::default())),
-            Change::Cancel(_) => reassign(None),
+            Change::Cancel(_) => Some(match reassign(with_caught_up(now).as_deref())? {
+                MetadataRecord::PartitionChange(it) => with_rate(now.move_rate, it),
+                other => other,
+            }),
             Change::Elect => elect_preferred_leader(image, (topic, self.index, now)),
         }
     }
+}
+
+/// The replicas of a cancelled move, if new ones have caught up. They stay in place of old ones, so that a cancellation
+/// lowers no number of in-sync replicas.
+fn with_caught_up(now: &PartitionImage) -> Option<Vec<BrokerId>> {
+    let (kept, mut dropped): (Vec<&BrokerId>, Vec<_>) =
+        (now.adding.iter()).partition(|it| now.is_candidate(**it));
+    let mut removing = now.removing.clone();
+    removing.sort_by_key(|it| now.is_candidate(*it));
+    dropped.extend(removing.iter().take(kept.len()));
+    let replicas = now.replicas.iter().filter(|it| !dropped.contains(it));
+    (!kept.is_empty()).then(|| replicas.copied().collect())
 }

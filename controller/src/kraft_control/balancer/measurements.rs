@@ -2,14 +2,14 @@
 //!
 //! The controller takes the means, and not the leaders, since the balancer itself moves those.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
 use super::{MEASURE_INTERVAL, Situation};
 use crate::balance::{self, Cluster, Disk, Move, Replica, Role};
-use crate::image::PartitionImage;
+use crate::image::{MetadataImage, PartitionImage};
 use crate::kraft_control::leadership::partitions;
 
 /// The id of a topic, and an index.
@@ -19,6 +19,8 @@ pub(super) type Key = (Uuid, PartitionIndex);
 pub(super) struct Measurements {
     partitions: BTreeMap<Key, Measured>,
     disks: BTreeMap<BrokerId, Vec<Disk>>,
+    /// The brokers with a failed directory. They move no logs between the others, and so take none.
+    failing: BTreeSet<BrokerId>,
     updated_at: Option<Instant>,
 }
 
@@ -75,6 +77,9 @@ impl Measurements {
                 }
             }
             self.disks.insert(id, known);
+            if disks.iter().any(|it| it.directory_id.is_zero()) {
+                self.failing.insert(id);
+            }
         }
         let weight_min = MEASURE_INTERVAL.div_duration_f64(situation.settings.wait);
         for (key, measured) in &mut self.partitions {
@@ -91,6 +96,11 @@ impl Measurements {
         self.partitions.get(&key)
     }
 
+    pub fn full_disks(&self) -> usize {
+        let disks = self.disks.values().flatten();
+        disks.filter(|it| it.fill() > balance::disks::FULL).count()
+    }
+
     /// The disk of a replica.
     pub fn disk_of(&self, key: Key, broker: BrokerId) -> Option<Disk> {
         let position = self.of(key)?.log_on(broker)?.0;
@@ -101,12 +111,13 @@ impl Measurements {
     pub fn cluster(&self, situation: Situation<'_>) -> NamedCluster {
         let Situation { image, gone, .. } = situation;
         let hosts = partitions(image).flat_map(|(.., it)| it.replicas.iter().copied());
-        let ids = std::collections::BTreeSet::from_iter(hosts.chain(self.disks.keys().copied()));
+        let ids = BTreeSet::from_iter(hosts.chain(self.disks.keys().copied()));
         let brokers = Vec::from_iter(ids);
         let broker = |id: &BrokerId| balance::Broker {
             rack: image.broker(*id).and_then(|it| it.rack.clone()),
             role: match image.broker(*id) {
                 _ if gone.contains(id) => Role::Leaving,
+                _ if self.failing.contains(id) => Role::Closed,
                 Some(it) if it.is_active() && !it.is_cordoned() => Role::Open,
                 _ => Role::Closed,
             },
@@ -169,6 +180,12 @@ impl Measured {
 impl NamedCluster {
     pub fn ids(&self, replicas: &[Replica]) -> Vec<BrokerId> {
         replicas.iter().map(|it| self.brokers[it.broker]).collect()
+    }
+
+    /// The number of in-sync replicas of a partition that is to move.
+    pub fn in_sync(&self, image: &MetadataImage, planned: &Move) -> Option<usize> {
+        let (topic, index) = self.partitions[planned.partition];
+        Some(image.topic_by_id(topic)?.partition(index)?.isr.len())
     }
 
     /// Whether a move does more than change disks.

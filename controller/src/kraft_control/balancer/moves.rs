@@ -102,19 +102,17 @@ impl Progress<'_> {
     /// Counts a move in progress, which may be that of an earlier controller.
     fn watch(&mut self, key: Key, now: &PartitionImage) {
         let measured = self.measurements.of(key);
-        self.count(measured, &now.adding);
         let rate = measured.map_or(now.move_rate, |it| self.rate_for(it));
-        if let Some(obstacle) = now
-            .adding
-            .iter()
-            .find_map(|it| self.obstacle(key, now, *it))
-        {
+        let mut copying = now.adding.iter().filter(|it| !now.is_candidate(**it));
+        if let Some(obstacle) = copying.find_map(|it| self.obstacle(key, now, *it)) {
             (self.actions).push(Action::new(key, now, Change::Cancel(obstacle)));
         } else if rate / 4 > now.move_rate / 3 || rate < now.move_rate / 2 {
             self.actions.push(Action::new(key, now, Change::Rate(rate)));
         }
-        // One that waits for a broker holds up no other.
-        if (now.adding.iter()).all(|it| self.situation.image.is_active(*it)) {
+        // One that waits for a leader or for its new broker holds up no other.
+        if now.leader.is_some() && (now.adding.iter()).all(|it| self.situation.image.is_active(*it))
+        {
+            self.count(measured, &now.adding);
             self.reserve(now.leader, &now.adding, now.move_rate);
         }
     }
@@ -162,11 +160,13 @@ impl Progress<'_> {
         };
         self.count(Some(measured), &added);
         let rate = self.rate_for(measured);
-        let has_room = |id: &BrokerId| {
-            let sum = self.rates.get(id).map(|sum| sum.saturating_add(rate));
-            sum.is_none_or(|it| it <= self.situation.settings.rate)
+        let has_room = |id: &BrokerId, copies: usize| {
+            let more = rate.saturating_mul(copies as u64);
+            let sum = self.rates.get(id).map(|sum| sum.saturating_add(more));
+            copies == 0 || sum.is_none_or(|it| it <= self.situation.settings.rate)
         };
-        let has_room = added.is_empty() || added.iter().chain(&now.leader).all(has_room);
+        let has_room = added.iter().all(|it| has_room(it, 1))
+            && now.leader.iter().all(|it| has_room(it, added.len()));
         if has_room && self.starts < STARTS_MAX {
             self.starts += 1;
             self.reserve(now.leader, &added, rate);

@@ -8,7 +8,9 @@ use test_rng::Rng;
 
 use super::*;
 use crate::balance::Reason;
+use crate::decision::MetadataRecordsAndResponse;
 use crate::kraft_control::balancer::{self, Action, Balancer, Change, REVIEW_INTERVAL};
+use crate::record::{MetadataRecord, PartitionChangeRecord};
 
 const MB: i64 = 1_000_000;
 const RATE: i64 = 50 * MB;
@@ -23,6 +25,8 @@ struct Brokers {
     /// What each new replica has.
     copied: BTreeMap<(i32, BrokerId), i64>,
     down: BTreeSet<i32>,
+    /// The broker that reports a failed directory.
+    failing: Option<i32>,
     /// `chiplog.balance.bytes.per.second` of each broker, or 0.
     rates: [i64; 4],
     /// What the disk of each broker has beside its logs. Its size is 100,000 MB.
@@ -43,6 +47,7 @@ impl Brokers {
             logs: vec![(1000 * MB, MB); 12],
             copied: BTreeMap::new(),
             down: BTreeSet::new(),
+            failing: None,
             rates: [RATE; 4],
             other_bytes: [0; 4],
             state: State::Off,
@@ -139,17 +144,19 @@ impl Brokers {
             },
         ));
         let used = self.other_bytes[id as usize] + logs.iter().map(|it| it.bytes).sum::<i64>();
+        let disk = ChiplogDisk {
+            directory_id: directory(id, 0),
+            total_bytes: 100_000 * MB,
+            usable_bytes: 100_000 * MB - used,
+            logs,
+        };
+        let failed = (self.failing == Some(id)).then(ChiplogDisk::default);
         BrokerHeartbeatRequest {
             broker_id: id,
             broker_epoch: self.controller.broker(id).epoch.0,
             chiplog_balance_rate: self.rates[id as usize],
             chiplog_balance_wait_ms: WAIT_SECONDS as i64 * 1000,
-            chiplog_disks: vec![ChiplogDisk {
-                directory_id: directory(id, 0),
-                total_bytes: 100_000 * MB,
-                usable_bytes: 100_000 * MB - used,
-                logs,
-            }],
+            chiplog_disks: [disk].into_iter().chain(failed).collect(),
             ..Default::default()
         }
     }
@@ -377,4 +384,54 @@ fn a_full_disk_is_relieved() {
         (brokers.counts()[2], brokers.copies()),
         (0, vec![Reason::FullDisk; 6])
     );
+}
+
+#[test]
+fn an_operator_who_asks_for_the_same_replicas_takes_the_move_over() {
+    let mut brokers = Brokers::using(3);
+    brokers.start_moving();
+    let index = brokers.moving()[0];
+    let before = brokers.controller.partition(index).clone();
+    let target = raw_ids(&before.replicas[..2]);
+    brokers.controller.reassign(index, Some(&target)).unwrap();
+    let now = brokers.controller.partition(index);
+    assert_eq!((now.move_rate, &now.adding), (0, &before.adding));
+}
+
+#[test]
+fn a_cancelled_move_keeps_the_new_replica_that_is_in_sync() {
+    let mut brokers = Brokers::using(2);
+    let controller = &mut brokers.controller;
+    controller.reassign(0, Some(&[2, 3])).unwrap();
+    (controller.alter(0, 0, controller.proposal(0, &[0, 1, 2]))).unwrap();
+    let mark = MetadataRecord::PartitionChange(PartitionChangeRecord {
+        topic_id: controller.image.topic("t").unwrap().id,
+        partition_id: 0,
+        chiplog_move_rate: 1,
+        ..Default::default()
+    });
+    let (records, outcome) = (vec![mark], ());
+    (controller.finish(Ok(MetadataRecordsAndResponse { records, outcome }))).unwrap();
+    brokers.rates = [0; 4];
+    for id in 0..4 {
+        let mut request = brokers.heartbeat(id);
+        let controller = &mut brokers.controller;
+        (controller.sessions.load_reports).on_heartbeat(&mut request, controller.now);
+    }
+    let controller = &mut brokers.controller;
+    let (image, reports) = (&controller.image, &controller.sessions.load_reports);
+    let review = (brokers.balancer).review(image, reports, None, controller.now);
+    let decision = balancer::decide(image, &review.actions);
+    controller.finish(Ok(decision)).unwrap();
+    let now = controller.partition(0);
+    assert_eq!((raw_ids(&now.replicas), now.isr.len()), (vec![2, 1], 2));
+    assert_eq!((now.is_reassigning(), now.move_rate), (false, 0));
+}
+
+#[test]
+fn a_broker_with_a_failed_directory_gets_nothing() {
+    let mut brokers = Brokers::using(3);
+    brokers.failing = Some(3);
+    brokers.run(2 * WAIT_SECONDS);
+    assert_eq!(brokers.counts(), [8, 8, 8, 0]);
 }

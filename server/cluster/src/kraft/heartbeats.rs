@@ -240,7 +240,10 @@ async fn send(
             chiplog_others_delay_us: demotion.others_delay_us,
             chiplog_balance_rate: balance.bytes_per_second,
             chiplog_balance_wait_ms: balance.wait_ms,
-            chiplog_disks: status.balance.take_disks(),
+            chiplog_disks: match kind {
+                Kind::Brief => Vec::new(),
+                _ => status.balance.take_disks(),
+            },
         };
         request.encode(encoder, version)
     });

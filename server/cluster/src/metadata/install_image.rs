@@ -204,6 +204,11 @@ async fn create_partitions(
         }
         let settings =
             settings.get_or_insert_with(|| shard.node.topic_settings(image, &topic.name));
+        let status = shard.node.kraft_broker().filter(|_| state.move_rate > 0);
+        if let Some(directory) = status.and_then(|it| it.balance.emptiest()) {
+            let name = TopicPartition::new(&topic.name, *index);
+            shard.node.directories.request_directory(name, directory);
+        }
         let absence = MissingLogReason::NewReplica(topic_id);
         let opening = shard.prepare_log(&topic.name, key, settings, absence);
         match opening.await {

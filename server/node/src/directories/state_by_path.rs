@@ -52,6 +52,11 @@ impl LogDirectories {
         self.all[n].disk_space()
     }
 
+    /// The number of the file system of a usable directory.
+    pub fn device_of(&self, directory: Uuid) -> Option<u64> {
+        self.all[self.index_of(directory)?].device().ok()
+    }
+
     /// Returns the state of the configured directories.
     pub fn states(&self, paths: &[PathBuf]) -> Vec<LogDirDescription> {
         let state = |path: &PathBuf| {
