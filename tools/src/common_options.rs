@@ -4,13 +4,12 @@
 //! The server is the first of: an option, `bootstrap.servers` in the file of an option, [`SERVER_VARIABLE`], and
 //! `bootstrap.servers` in the file of [`CONFIG_VARIABLE`]. So a file that is given names the cluster that it is for.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use clap::{Arg, Command};
 
 use crate::input_file;
-use crate::tool_error::ToolResult;
 
 const SERVER_VARIABLE: &str = "CHIPLOG_BOOTSTRAP_SERVER";
 const CONFIG_VARIABLE: &str = "CHIPLOG_COMMAND_CONFIG";
@@ -24,6 +23,8 @@ struct Line<'c> {
     parts: Vec<(&'c Command, Vec<OsString>)>,
     /// The common options that were taken out of those words.
     common: Vec<(&'static str, OsString)>,
+    /// The common options that stay where they are.
+    placed: Vec<(&'static str, OsString)>,
     /// The long names of the other options.
     others: Vec<&'c str>,
 }
@@ -33,31 +34,28 @@ pub fn complete(
     program: &Command,
     words: Vec<OsString>,
     variable: impl Fn(&str) -> Option<OsString>,
-) -> ToolResult<Vec<OsString>> {
+) -> Vec<OsString> {
     let mut line = Line::of(program, words);
     let variable = |name| variable(name).filter(|it| !it.is_empty());
     if line.owner_of(SERVER).is_some() {
         let given_file = line.value_of(CONFIG);
         let default_file = variable(CONFIG_VARIABLE).filter(|_| given_file.is_none());
         if line.needs_server() {
-            let server = match servers_in(given_file)?.or_else(|| variable(SERVER_VARIABLE)) {
-                Some(server) => Some(server),
-                None => servers_in(default_file.as_ref())?,
-            };
+            let server = (servers_in(given_file).or_else(|| variable(SERVER_VARIABLE)))
+                .or_else(|| servers_in(default_file.as_ref()));
             line.common.extend(server.map(|it| (SERVER, it)));
         }
         line.common.extend(default_file.map(|it| (CONFIG, it)));
     }
-    Ok(line.into_words())
+    line.into_words()
 }
 
-/// A pipe can be read only once, which is left to the tool.
-fn servers_in(file: Option<&OsString>) -> ToolResult<Option<OsString>> {
-    let path = file
-        .map(Path::new)
-        .filter(|it| it.is_file() || !it.exists());
-    let servers = path.map(|it| input_file::property(it, "bootstrap.servers"));
-    Ok(servers.transpose()?.flatten().map(OsString::from))
+/// A pipe can be read only once, which is left to the tool. A file that cannot be read names an empty list, so that the
+/// tool gets as far as to report the file.
+fn servers_in(file: Option<&OsString>) -> Option<OsString> {
+    let path = (file.map(Path::new)).filter(|it| it.is_file() || !it.exists())?;
+    let servers = input_file::property(path, "bootstrap.servers");
+    servers.unwrap_or(Some(String::new())).map(OsString::from)
 }
 
 impl<'c> Line<'c> {
@@ -66,15 +64,13 @@ impl<'c> Line<'c> {
         let mut line = Line {
             parts: vec![(program, Vec::from_iter(words.next()))],
             common: Vec::new(),
+            placed: Vec::new(),
             others: Vec::new(),
         };
         while let Some(word) = words.next() {
             let (command, own) = line.parts.last_mut().expect("the program is the first");
             let (command, text) = (*command, word.to_string_lossy().into_owned());
-            let (name, value) = text
-                .split_once('=')
-                .map_or((&*text, None), |it| (it.0, Some(it.1)));
-            let long = name.strip_prefix("--").unwrap_or_default();
+            let (long, value) = name_and_value(command, &text);
             let option = option_of(command, long);
             let common = [SERVER, CONTROLLER, CONFIG].into_iter().find(|it| {
                 *it == long || option.is_some_and(|own| option_of(command, it) == Some(own))
@@ -85,7 +81,13 @@ impl<'c> Line<'c> {
                     .map(OsString::from)
                     .or_else(|| words.next_if(is_value))
             {
-                line.common.push((common, value));
+                // Without it, the word before might take the word after it for its value.
+                if option.is_some() && !command.has_subcommands() {
+                    own.push(word_of(common, &value));
+                    line.placed.push((common, value));
+                } else {
+                    line.common.push((common, value));
+                }
             } else if let Some(subcommand) = command.find_subcommand(&text) {
                 line.parts.push((subcommand, vec![word]));
             } else {
@@ -113,7 +115,8 @@ impl<'c> Line<'c> {
     }
 
     fn value_of(&self, name: &str) -> Option<&OsString> {
-        self.common.iter().find(|it| it.0 == name).map(|it| &it.1)
+        let mut all = self.common.iter().chain(&self.placed);
+        all.find(|it| it.0 == name).map(|it| &it.1)
     }
 
     fn needs_server(&self) -> bool {
@@ -135,12 +138,30 @@ impl<'c> Line<'c> {
     fn into_words(mut self) -> Vec<OsString> {
         for (name, value) in std::mem::take(&mut self.common).into_iter().rev() {
             let owner = self.owner_of(name).unwrap_or(self.parts.len() - 1);
-            let mut word = OsString::from(format!("--{name}="));
-            word.push(value);
-            self.parts[owner].1.insert(1, word);
+            self.parts[owner].1.insert(1, word_of(name, &value));
         }
         self.parts.into_iter().flat_map(|it| it.1).collect()
     }
+}
+
+/// The long name of the option that a word begins with, or an empty one, and the value that is attached to it.
+fn name_and_value<'a>(command: &'a Command, word: &'a str) -> (&'a str, Option<&'a str>) {
+    if let Some(long) = word.strip_prefix("--") {
+        return long
+            .split_once('=')
+            .map_or((long, None), |it| (it.0, Some(it.1)));
+    }
+    let mut options = command.get_arguments();
+    let short = options.find_map(|it| {
+        let rest = word.strip_prefix('-')?.strip_prefix(it.get_short()?)?;
+        let value = rest.strip_prefix('=').unwrap_or(rest);
+        Some((it.get_long()?, Some(value).filter(|it| !it.is_empty())))
+    });
+    short.unwrap_or_default()
+}
+
+fn word_of(name: &str, value: &OsStr) -> OsString {
+    OsString::from_iter([OsStr::new(&format!("--{name}=")), value])
 }
 
 fn option_of<'c>(command: &'c Command, long: &str) -> Option<&'c Arg> {
@@ -172,7 +193,7 @@ mod tests {
                 given.split(' ').map(OsString::from).collect(),
                 variable,
             );
-            assert_eq!(words.unwrap(), Vec::from_iter(meant.split(' ')));
+            assert_eq!(words, Vec::from_iter(meant.split(' ')));
         }
     }
 
@@ -184,6 +205,7 @@ mod tests {
             ("features describe --bootstrap-controller=a", "features --bootstrap-controller=a describe"),
             ("cluster --bootstrap-server a retire 4", "cluster retire --bootstrap-server=a 4"),
             ("topics --topic --bootstrap-server -- --command-config", "topics --topic --bootstrap-server -- --command-config"),
+            ("bench run --json --bootstrap-server a w", "bench run --json --bootstrap-server=a w"),
             ("topics --bootstrap-server --list", "topics --bootstrap-server --list"),
         ]);
     }
@@ -193,9 +215,11 @@ mod tests {
     fn what_is_given_wins_over_the_environment() {
         check(["e:1", "other"], &[
             ("topics", "topics --bootstrap-server=e:1 --command-config=other"),
-            ("topics --bootstrap-server a", "topics --bootstrap-server=a --command-config=other"),
-            ("acls --bootstrap-controller a", "acls --bootstrap-controller=a --command-config=other"),
-            ("console-consumer --consumer.config FILE", "console-consumer --command-config=FILE --bootstrap-server=f:1"),
+            ("topics --bootstrap-server a", "topics --command-config=other --bootstrap-server=a"),
+            ("cluster cluster-id -ba", "cluster cluster-id --command-config=other --bootstrap-server=a"),
+            ("topics --command-config missing", "topics --bootstrap-server= --command-config=missing"),
+            ("acls --bootstrap-controller a", "acls --command-config=other --bootstrap-controller=a"),
+            ("console-consumer --consumer.config FILE", "console-consumer --bootstrap-server=f:1 --command-config=FILE"),
             ("console-producer --broker-list a", "console-producer --command-config=other --broker-list a"),
             ("health ready", "health --command-config=other ready"),
             ("cluster init --dir d h", "cluster init --dir d h"),

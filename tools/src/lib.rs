@@ -175,13 +175,7 @@ pub fn run() -> ExitCode {
         let mut program = TopLevelCliArgs::command();
         program.build();
         let words = option_spellings::normalize(&program, std::env::args_os());
-        let words = match common_options::complete(&program, words, |name| std::env::var_os(name)) {
-            Ok(words) => words,
-            Err(error) => {
-                note!("{error}");
-                return ExitCode::FAILURE;
-            }
-        };
+        let words = common_options::complete(&program, words, |name| std::env::var_os(name));
         TopLevelCliArgs::try_parse_from(words).map(|parsed| parsed.command)
     };
     let command = match parsed {

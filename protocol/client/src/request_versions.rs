@@ -151,7 +151,7 @@ exchanges! {
     describe_configs::DescribeConfigsRequest<'_> => DescribeConfigsResponse<'static>, DescribeConfigs, 1..=4;
     describe_delegation_token::DescribeDelegationTokenRequest<'_> => DescribeDelegationTokenResponse<'static>, DescribeDelegationToken, 0..=3;
     describe_groups::DescribeGroupsRequest<'_> => DescribeGroupsResponse<'static>, DescribeGroups, 0..=5;
-    describe_log_dirs::DescribeLogDirsRequest<'_> => DescribeLogDirsResponse<'static>, DescribeLogDirs, 0..=4;
+    describe_log_dirs::DescribeLogDirsRequest<'_> => DescribeLogDirsResponse<'static>, DescribeLogDirs, 0..=5;
     describe_producers::DescribeProducersRequest<'_> => DescribeProducersResponse<'static>, DescribeProducers, 0..=0;
     describe_quorum::DescribeQuorumRequest<'_> => DescribeQuorumResponse<'static>, DescribeQuorum, 0..=2;
     describe_share_group_offsets::DescribeShareGroupOffsetsRequest<'_> => DescribeShareGroupOffsetsResponse<'static>, DescribeShareGroupOffsets, 0..=1;

@@ -19,7 +19,8 @@ use super::{ListenerEndpoint, ServerConfig};
 const STANDALONE: &str = "chiplog.standalone";
 
 /// The keys that only a controller of a quorum reads.
-pub(super) const ONLY_OF_CONTROLLERS: [&str; 6] = [
+pub(super) const ONLY_OF_CONTROLLERS: [&str; 7] = [
+    "chiplog.quorum.rejoin.enable",
     "controller.quorum.auto.join.enable",
     "controller.quorum.election.backoff.max.ms",
     "controller.quorum.election.timeout.ms",
@@ -38,6 +39,8 @@ pub struct KraftControllerSettings {
     pub is_combined: bool,
     /// `controller.quorum.auto.join.enable`.
     pub joins_by_itself: bool,
+    /// `chiplog.quorum.rejoin.enable`.
+    pub rejoins: bool,
     pub election_timeout: Duration,
     pub election_backoff_max: Duration,
     pub fetch_timeout: Duration,
@@ -73,6 +76,7 @@ impl KraftControllerSettings {
         Ok(Some(Self {
             is_combined: !is_only_controller(values.given()),
             joins_by_itself: values.flag("controller.quorum.auto.join.enable"),
+            rejoins: values.flag("chiplog.quorum.rejoin.enable"),
             election_timeout: positive("controller.quorum.election.timeout.ms")?,
             election_backoff_max: positive("controller.quorum.election.backoff.max.ms")?,
             fetch_timeout: positive("controller.quorum.fetch.timeout.ms")?,

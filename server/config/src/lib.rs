@@ -86,7 +86,9 @@ pub use listeners::ListenerEndpoint;
 pub use load::ConfigError;
 pub use logging_format::LogLineFormat;
 pub use metadata_log::MetadataLogSettings;
-pub use node_storage::{KraftControllerAdvertisedListener, NodeStorageSettings};
+pub use node_storage::{
+    FIRST_USERS_KEY, FIRST_VOTERS_KEY, KraftControllerAdvertisedListener, NodeStorageSettings,
+};
 pub use quota_windows::QuotaWindowDurations;
 pub use replication::{BalanceSettings, ReplicationSettings};
 pub use request_versions::ReplicaFetcherRequestVersions;

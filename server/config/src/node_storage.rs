@@ -12,6 +12,11 @@ use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated
 use super::load::{self, reject};
 use super::{ConfigError, ServerConfig, ValidatedConfigValues, file, keys, kraft, providers};
 
+/// The setting with the first voters of a cluster.
+pub const FIRST_VOTERS_KEY: &str = "chiplog.format.initial.controllers";
+/// The setting with its first users.
+pub const FIRST_USERS_KEY: &str = "chiplog.format.scram.credentials";
+
 /// The keys whose references need a value. Secrets may be available only to the running node.
 const NEEDED_KEYS: [&str; 5] = [
     "broker.id",

@@ -129,17 +129,26 @@ fn retiring_continues_a_drain_and_removes_its_throttles() {
         "{refused:?}"
     );
 
-    let mut interrupted = std::process::Command::new(chiplog_tests::paths::chiplog_command());
-    interrupted.args(["cluster", "retire", "4", "--throttle", "1000"]);
-    let mut interrupted = interrupted
-        .env("CHIPLOG_BOOTSTRAP_SERVER", cluster.bootstrap())
-        .spawn()
-        .unwrap();
-    cluster.wait_until_says(1, "replicas are being added", |it| {
-        it.partitions.iter().any(|it| it.replicas.len() == 4)
+    let interrupt = || {
+        let mut interrupted = std::process::Command::new(chiplog_tests::paths::chiplog_command());
+        interrupted.args(["cluster", "retire", "4", "--throttle", "1000"]);
+        let mut interrupted = interrupted
+            .env("CHIPLOG_BOOTSTRAP_SERVER", cluster.bootstrap())
+            .spawn()
+            .unwrap();
+        cluster.wait_until_says(1, "replicas are being added", |it| {
+            it.partitions.iter().any(|it| it.replicas.len() == 4)
+        });
+        interrupted.kill().unwrap();
+        interrupted.wait().unwrap();
+    };
+    interrupt();
+    cluster.run(1, "cluster retire 4 --cancel").succeeded();
+    cluster.wait_until_says(1, "the moves are cancelled", |it| {
+        it.partitions.iter().all(|it| it.replicas.len() <= 3)
     });
-    interrupted.kill().unwrap();
-    interrupted.wait().unwrap();
+    assert!(large_replicas_on(&cluster, 1, 4) > 0);
+    interrupt();
     cluster.run(1, "cluster retire 4 --no-wait").succeeded();
     assert_eq!(
         [1, 2, 3, 4].map(|id| large_replicas_on(&cluster, 1, id)),

@@ -127,8 +127,8 @@ impl Site {
                 self.install(id)
                     .contains("Formatting dynamic metadata voter directory")
             );
-            self.start(id);
         }
+        (1..=3).for_each(|id| self.start(id));
         self.wait_for_replicas(&[0; 3]);
     }
 
@@ -161,9 +161,7 @@ fn a_secured_cluster_is_set_up_and_replaces_a_voter() {
         let line = format!("console-producer --command-config ~/shop.properties --topic {topic}");
         site.run_with_input(&line, b"hello\n")
     };
-    reach_sparingly("all brokers know the user", SOON, || {
-        (produce("orders").exit == 0).then_some(())
-    });
+    produce("orders").succeeded();
     assert!(produce("payments").errors.contains("uthoriz"));
     site.assert_refuses("cluster add-user shop --file ~/again.properties", "exists");
     let settings = site
@@ -174,7 +172,9 @@ fn a_secured_cluster_is_set_up_and_replaces_a_voter() {
         .succeeded();
     site.assert_refuses("cluster retire 1", "only 2 broker(s) would remain");
 
-    let added = site.run(&site.init_line(4)).succeeded();
+    // It gets the log directories of the others.
+    let line = site.init_line(4).replace(" --log-dirs ~/data{id}", "");
+    let added = site.run(&line).succeeded();
     assert_eq!(added.matches("Wrote ").count(), 1, "{added}");
     site.install(4);
     site.start(4);
@@ -190,6 +190,8 @@ fn a_secured_cluster_is_set_up_and_replaces_a_voter() {
         retired.contains("Added controller 4") && retired.contains("Stop it now"),
         "{retired}"
     );
+    // A node that is being retired takes nothing back.
+    site.assert_refuses("cluster retire 2 --dry-run", "No broker can take");
     site.kill(1);
     assert!(
         site.run("cluster retire 1")
@@ -251,6 +253,13 @@ fn nothing_is_overwritten_and_only_the_owner_reads_the_secrets() {
         "cluster install ~/prod/admin.properties --to ~/x",
         "is not the file of a node",
     );
+    fs::remove_file(site.path(&site.file_of(1))).unwrap();
+    (site.run(&site.init_line(1).replace("~/data", "~/other"))).succeeded();
+    let moved = format!(
+        "cluster install ~/{} --to ~/server1.properties",
+        site.file_of(1)
+    );
+    site.assert_refuses(&moved, "the new file does not name it");
     // A new certificate.
     fs::remove_file(site.path(&site.file_of(1))).unwrap();
     site.run(&site.init_line(1)).succeeded();
@@ -270,9 +279,12 @@ fn an_own_authority_signs_and_a_lost_machine_is_installed_again() {
     let mut site = Site::new();
     let request = "req -x509 -days 30 -nodes -newkey";
     for line in [
+        format!(
+            "{request} rsa:2048 -subj /CN=narrow -keyout ~/narrow.key -out ~/narrow.pem -addext nameConstraints=permitted;DNS:example.com"
+        ),
         format!("{request} rsa:2048 -subj /CN=root -keyout ~/root.key -out ~/root.pem"),
         format!(
-            "{request} rsa:2048 -subj /O=ü/CN=issuing -utf8 -keyout ~/own.key -out ~/own.pem -CA ~/root.pem -CAkey ~/root.key"
+            "{request} rsa:2048 -subj /DC=com/DC=example/O=ü/CN=issuing -utf8 -keyout ~/own.key -out ~/own.pem -CA ~/root.pem -CAkey ~/root.key"
         ),
     ] {
         let ended = Command::new("openssl")
@@ -288,6 +300,10 @@ fn an_own_authority_signs_and_a_lost_machine_is_installed_again() {
     site.assert_refuses(
         &format!("{init} ~/own.pem --ca-key ~/root.key"),
         "no certificate for the key",
+    );
+    site.assert_refuses(
+        &format!("{init} ~/narrow.pem --ca-key ~/narrow.key"),
+        "cannot certify localhost",
     );
     site.run(&format!("{init} ~/all.pem --ca-key ~/all.pem"))
         .succeeded();
@@ -307,8 +323,19 @@ fn an_own_authority_signs_and_a_lost_machine_is_installed_again() {
     site.run_with_input(produce, b"hello\n").succeeded();
     site.kill(1);
     fs::remove_dir_all(site.path("data1")).unwrap();
-    site.install(1);
+    let voters = || site.run("metadata-quorum describe --status").output;
+    reach_sparingly("the others have a leader", SOON, || {
+        voters().contains("CurrentVoters").then_some(())
+    });
+    assert!(!site.install(1).contains("voter directory"));
     site.start(1);
+    let identity = fs::read_to_string(site.path("data1/meta.properties")).unwrap();
+    let directory = (identity.lines()).find_map(|it| it.strip_prefix("directory.id="));
+    reach_sparingly("the new directory votes", SOON, || {
+        let status = site.run("metadata-quorum describe --status").output;
+        let voters = status.lines().find(|it| it.starts_with("CurrentVoters"))?;
+        voters.contains(directory.unwrap()).then_some(())
+    });
     reach_sparingly("the record is copied", SOON, || {
         let segment = fs::read(site.path("data1/orders-0/00000000000000000000.log")).ok()?;
         (!segment.is_empty()).then_some(())

@@ -34,10 +34,10 @@ pub struct AddUserOptions {
     #[command(flatten)]
     connect: ToolConnectionOptions,
     /// It may create this topic, and produce to it.
-    #[arg(long, value_name = "TOPIC")]
+    #[arg(long, value_name = "TOPIC", value_parser = topic_pattern)]
     write: Vec<String>,
     /// It may consume this topic.
-    #[arg(long, value_name = "TOPIC")]
+    #[arg(long, value_name = "TOPIC", value_parser = topic_pattern)]
     read: Vec<String>,
     /// It may be a member of this group.
     #[arg(long, value_name = "GROUP")]
@@ -74,6 +74,7 @@ pub fn run(options: &AddUserOptions, out: &mut dyn Write) -> ToolResult {
             "The password in {path} may not be stored: {error}\nIf it does not work, delete that file and repeat the command."
         ))
     })?;
+    scram::wait_until_known(client, name);
     Ok(writeln!(
         out,
         "Added the user {name}, whose client properties are in {}.",
@@ -115,6 +116,13 @@ fn allow(client: &mut ToolClusterClient, options: &AddUserOptions) -> ToolResult
         client,
         &CreateAclsRequest { creations },
     )?)
+}
+
+fn topic_pattern(text: &str) -> Result<String, String> {
+    if text != "*" {
+        protocol::topic_name::validate(text.strip_suffix('*').unwrap_or(text))?;
+    }
+    Ok(text.to_owned())
 }
 
 /// The name is also that of a file, and `User:*` would be everybody.

@@ -19,10 +19,11 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use config::FIRST_VOTERS_KEY;
 
 use self::authority::Authority;
 use self::nodes::Node;
-pub use self::settings::{CREDENTIALS_KEY, VOTERS_KEY, client_file, line, new_password};
+pub use self::settings::{client_file, line, new_password};
 use crate::input_file;
 use crate::tool_error::{ToolError, ToolResult};
 
@@ -31,6 +32,8 @@ const KEY_FILE: &str = "ca.key";
 const ADMIN_FILE: &str = "admin.properties";
 const COMMON_FILE: &str = "common.properties";
 const NODES_DIRECTORY: &str = "nodes";
+const LOG_DIRS_KEY: &str = "log.dirs";
+const LOG_DIRS_DEFAULT: &str = "/var/lib/chiplog";
 
 /// The options of `init`.
 #[derive(Args)]
@@ -42,9 +45,10 @@ pub struct InitOptions {
     /// The directory for the files. If it has those of a cluster, the nodes are added to that.
     #[arg(long, value_name = "DIRECTORY")]
     dir: PathBuf,
-    /// The log directories of the nodes, separated by commas. {id} stands for the id of the node.
-    #[arg(long, value_name = "PATHS", default_value = "/var/lib/chiplog")]
-    log_dirs: String,
+    /// The log directories of the nodes, separated by commas. {id} stands for the id of the node. By default they are
+    /// those of the cluster's first nodes, or /var/lib/chiplog.
+    #[arg(long, value_name = "PATHS")]
+    log_dirs: Option<String>,
     /// The certificate of your own authority in PEM, followed by those above it.
     #[arg(long, value_name = "FILE", requires = "ca_key")]
     ca_certificate: Option<PathBuf>,
@@ -61,7 +65,7 @@ struct NewFile {
 
 pub fn run(options: &InitOptions, out: &mut dyn Write) -> ToolResult {
     let directory = &options.dir;
-    let mut paths = options.log_dirs.split(',');
+    let mut paths = options.log_dirs.iter().flat_map(|it| it.split(','));
     ToolError::usage_if(
         !paths.all(|it| it.starts_with('/')),
         "--log-dirs needs absolute paths, separated by commas.",
@@ -84,7 +88,7 @@ pub fn run(options: &InitOptions, out: &mut dyn Write) -> ToolResult {
     Ok(writeln!(
         out,
         "\nKeep {} secret. On each new node, with its file from {}:\n  \
-         sudo chiplog cluster install FILE\n  sudo systemctl enable --now chiplog\n\
+         sudo chiplog cluster install FILE\n  sudo systemctl enable --now --no-block chiplog\n\
          For the tools:\n  export CHIPLOG_COMMAND_CONFIG={}",
         directory.display(),
         nodes.display(),
@@ -110,13 +114,15 @@ fn first_files(options: &InitOptions) -> ToolResult<Vec<NewFile>> {
     };
     let trusted = authority.certificates();
     let (common, admin) = settings::of_new_cluster(&nodes, &voters, trusted);
+    let log_dirs = options.log_dirs.as_deref().unwrap_or(LOG_DIRS_DEFAULT);
+    let common = common + &line(LOG_DIRS_KEY, log_dirs);
     let mut files = Vec::from_iter(key.map(|it| NewFile::new(KEY_FILE, it)));
     files.extend([
         NewFile::new(CERTIFICATE_FILE, trusted.to_owned()),
         NewFile::new(ADMIN_FILE, admin),
         NewFile::new(COMMON_FILE, common.clone()),
     ]);
-    files.extend(node_files(options, (&nodes, &[]), &common, &authority)?);
+    files.extend(node_files(log_dirs, (&nodes, &[]), &common, &authority)?);
     Ok(files)
 }
 
@@ -134,15 +140,18 @@ fn further_files(options: &InitOptions) -> ToolResult<Vec<NewFile>> {
     let authority = Authority::read(&certificate, options.ca_key.as_ref().unwrap_or(&own_key))?;
     let present = nodes::read_all(&directory.join(NODES_DIRECTORY))?;
     let common = directory.join(COMMON_FILE);
-    let founders = input_file::properties(Some(&common))?.remove(VOTERS_KEY);
+    let mut values = input_file::properties(Some(&common))?;
+    let founders = values.remove(FIRST_VOTERS_KEY);
+    let log_dirs = options.log_dirs.as_ref().or(values.get(LOG_DIRS_KEY));
+    let log_dirs = log_dirs.map_or(LOG_DIRS_DEFAULT, String::as_str);
     let given = nodes::with_ids_of(&options.nodes, &founders.unwrap_or_default());
     let nodes = nodes::new_nodes(&given, &present)?;
     let common = input_file::text(&common)?;
-    node_files(options, (&nodes, &present), &common, &authority)
+    node_files(log_dirs, (&nodes, &present), &common, &authority)
 }
 
 fn node_files(
-    options: &InitOptions,
+    log_dirs: &str,
     (new, present): (&[Node], &[Node]),
     common: &str,
     authority: &Authority,
@@ -152,7 +161,7 @@ fn node_files(
         all.iter()
             .any(|it| it.id != node.id && it.host == node.host)
     };
-    if !options.log_dirs.contains("{id}")
+    if !log_dirs.contains("{id}")
         && let Some(node) = new.iter().find(|it| shares_host(it))
     {
         return Err(ToolError::usage(format!(
@@ -160,8 +169,10 @@ fn node_files(
             node.host
         )));
     }
+    let lines = common.split_inclusive('\n');
+    let common = String::from_iter(lines.filter(|it| !it.starts_with(LOG_DIRS_KEY)));
     let files = new.iter().map(|node| {
-        let log_dirs = options.log_dirs.replace("{id}", &node.id.to_string());
+        let log_dirs = log_dirs.replace("{id}", &node.id.to_string());
         let own = settings::of_node(node, &all, &log_dirs, &authority.certify(&node.host)?);
         let path = Path::new(NODES_DIRECTORY).join(node.file_name());
         Ok(NewFile::new(path, format!("{own}\n{common}")))

@@ -10,15 +10,22 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use client::note;
-use config::{CLUSTER_ID_KEY, NodeStorageSettings};
+use client::{
+    BootstrapEndpointType, ToolClientSettings, ToolClusterClient, known_properties, note,
+};
+use config::{CLUSTER_ID_KEY, FIRST_USERS_KEY, FIRST_VOTERS_KEY, NodeStorageSettings};
 use engine::{LogDirectoryContentsSummary, MetaProperties};
+use protocol::config_values::ValidatedConfigValues;
 use tempfile::NamedTempFile;
 
-use super::init::{CREDENTIALS_KEY, VOTERS_KEY, at};
+use super::CLIENT_ID;
+use super::init::at;
 use crate::storage::format::{self, StorageFormatCommandOptions};
 use crate::storage::read_settings;
 use crate::tool_error::{ToolError, ToolResult};
+
+/// How long a controller may take to say whether the quorum has a leader.
+const PROBE_TIME_MS: &str = "3000";
 
 /// The options of `install`.
 #[derive(Args)]
@@ -43,7 +50,7 @@ pub fn run(options: &InstallOptions, out: &mut dyn Write) -> ToolResult {
     let directory = target.parent().unwrap_or(target);
     let new = write_beside(directory, &bytes).map_err(at(directory))?;
     let settings = read_settings(new.path())?;
-    let given = [CLUSTER_ID_KEY, VOTERS_KEY, CREDENTIALS_KEY].map(|it| settings.given(it));
+    let given = [CLUSTER_ID_KEY, FIRST_VOTERS_KEY, FIRST_USERS_KEY].map(|it| settings.given(it));
     let ([Some(cluster_id), Some(voters), Some(credentials)], Some(id)) =
         (given, settings.node_id())
     else {
@@ -54,19 +61,25 @@ pub fn run(options: &InstallOptions, out: &mut dyn Write) -> ToolResult {
     };
     let former = Some(target).filter(|it| fs::read(it).is_ok_and(|it| it != bytes));
     let former_settings = former.and_then(|it| read_settings(it).ok());
-    for path in former_settings.iter().flat_map(|it| it.directories()) {
-        is_formatted_for(&path, &settings)?;
-    }
     let directories = settings.directories();
+    for path in former_settings.iter().flat_map(|it| it.directories()) {
+        if is_formatted_for(&path, &settings)? && !directories.contains(&path) {
+            return Err(ToolError::message(format!(
+                "{} has data of this node, and the new file does not name it, so nothing was changed. Put it into \
+                 log.dirs of that file.",
+                path.display()
+            )));
+        }
+    }
     let formatted = directories.iter().map(|it| is_formatted_for(it, &settings));
     if !formatted.collect::<ToolResult<Vec<_>>>()?.contains(&true) {
-        let is_voter = voters
-            .split(',')
-            .any(|it| it.starts_with(&format!("{id}@")));
+        // A voter that has lost its log must not vote under the id of its former directory.
+        let is_founder = (voters.split(',')).any(|it| it.starts_with(&format!("{id}@")))
+            && !has_leader(&settings)?;
         let format = StorageFormatCommandOptions::of_new_node(
             (new.path(), cluster_id),
             settings.given("chiplog.format.release.version"),
-            is_voter.then_some(voters),
+            is_founder.then_some(voters),
             credentials,
         );
         format::run(&format, out)?;
@@ -82,6 +95,38 @@ pub fn run(options: &InstallOptions, out: &mut dyn Write) -> ToolResult {
         "Node {id} has its settings in {}.",
         target.display()
     )?)
+}
+
+/// Whether the cluster runs already. It is asked with the node's own login.
+fn has_leader(settings: &NodeStorageSettings) -> ToolResult<bool> {
+    let copied = [
+        ("sasl.mechanism", "sasl.mechanism.controller.protocol"),
+        (
+            "sasl.jaas.config",
+            "listener.name.controller.scram-sha-512.sasl.jaas.config",
+        ),
+        ("ssl.truststore.type", "ssl.truststore.type"),
+        ("ssl.truststore.certificates", "ssl.truststore.certificates"),
+        ("ssl.truststore.location", "ssl.truststore.location"),
+    ];
+    let copied = (copied.into_iter()).filter_map(|(key, own)| Some((key, settings.given(own)?)));
+    let fixed = [
+        ("security.protocol", "SASL_SSL"),
+        ("request.timeout.ms", PROBE_TIME_MS),
+        ("default.api.timeout.ms", PROBE_TIME_MS),
+    ];
+    let properties = (copied.chain(fixed)).map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let values = ValidatedConfigValues::new(properties.collect(), known_properties::common)?;
+    let login = ToolClientSettings::new(&values, CLIENT_ID)?;
+    let controllers = settings.given("controller.quorum.bootstrap.servers");
+    for address in controllers.iter().flat_map(|it| it.split(',')) {
+        let mut client = ToolClusterClient::new(address, login.clone())?;
+        client.set_endpoint_type(BootstrapEndpointType::Controllers);
+        if (client.describe_cluster()).is_ok_and(|it| it.controller_id >= 0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The package gives the directory to the group of the service, which may then read the file.
@@ -123,7 +168,7 @@ fn give_to_owner(directory: &Path) -> ToolResult {
     if owner.uid() == 0 {
         let directory = directory.display();
         note!(
-            "WARN {directory} belongs to root. For the service, run: chown -R chiplog: {directory}"
+            "WARN {directory} belongs to root. For the service, run: chown -R chiplog: '{directory}'"
         );
     }
     let mut unvisited = vec![directory.to_owned()];

@@ -5,7 +5,7 @@
 //!
 //! Invariant: nothing changes unless both the replicas and the vote can go elsewhere.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use clap::Args;
 use client::backoff::pause;
 use client::{ClientResult, ToolClientError, ToolClusterClient, note};
 use controller::cordons::CORDONED_LOG_DIRS;
+use protocol::balancer::State;
 use protocol::error::ErrorCode;
 use protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -21,7 +22,7 @@ use protocol::messages::metadata::MetadataRequest;
 
 use super::CLIENT_ID;
 use super::subcommands::unregister;
-use crate::configs::resources::{ConfigResourceKind, SET};
+use crate::configs::resources::{ConfigResourceKind, DELETE, SET};
 use crate::connection_options::ToolConnectionOptions;
 use crate::metadata_quorum::{VoterOptions, VoterRetirement, unregister_controller};
 use crate::reassign_partitions::Drain;
@@ -49,11 +50,26 @@ pub struct RetireOptions {
     /// Only check, and print what would be done.
     #[arg(long)]
     dry_run: bool,
+    /// Keep the node after all: cancel the moves in progress, remove their throttles, and end its cordon.
+    #[arg(long, conflicts_with_all = ["throttle", "no_wait", "dry_run", "controller", "force"])]
+    cancel: bool,
 }
 
 pub fn run(options: &RetireOptions, out: &mut dyn Write) -> ToolResult {
     let (client, id) = (&mut options.connect.client(CLIENT_ID)?, options.id);
-    let (mut drain, voter) = (Drain::plan(client, id)?, plan_voter(client, options)?);
+    if options.cancel {
+        if running_brokers(client)?.contains_key(&id) {
+            match set_cordon(client, id, None) {
+                // The cluster has no cordons.
+                Err(error) if error.code() == Some(ErrorCode::InvalidConfig) => {}
+                result => result?,
+            }
+        }
+        Drain::cancel(client, id, out)?;
+        return ToolError::if_incomplete(client);
+    }
+    let mut drain = Drain::plan(client, id)?;
+    let voter = plan_voter(client, &drain.open_brokers(), options)?;
     let is_running = running_brokers(client)?.contains_key(&id);
     let has_duties = drain.partitions() > 0 || voter.is_some();
     if drain.partitions() > 0 {
@@ -66,15 +82,13 @@ pub fn run(options: &RetireOptions, out: &mut dyn Write) -> ToolResult {
     if is_running {
         cordon(client, id)?;
     }
-    // The first plan may be empty and have throttles to remove. Later ones have what the broker has got meanwhile.
-    if has_duties || is_running {
-        drain.execute(client, options.throttle, out)?;
-    }
+    // Later plans have what the broker has got meanwhile.
     loop {
-        drain = Drain::plan(client, id)?;
-        if drain.partitions() > 0 {
-            drain.execute(client, options.throttle, out)?;
-        } else if let Some(voter) = plan_voter(client, options)? {
+        let (has_moves, open) = (drain.partitions() > 0, drain.open_brokers());
+        drain.execute(client, options.throttle, out)?;
+        if has_moves {
+            note!("Looking for further replicas of broker {id}.");
+        } else if let Some(voter) = plan_voter(client, &open, options)? {
             voter.execute(client, out)?;
         } else if !running_brokers(client)?.contains_key(&id) {
             break;
@@ -89,9 +103,15 @@ pub fn run(options: &RetireOptions, out: &mut dyn Write) -> ToolResult {
             out.flush()?;
             wait_until_stopped(client, id)?;
         }
+        drain = Drain::plan(client, id)?;
     }
     match unregister_node(client, id)? || has_duties || is_running {
-        true => writeln!(out, "Node {id} is retired.")?,
+        true if is_running => writeln!(out, "Node {id} is retired.")?,
+        // It may be a controller without the role of a broker.
+        true => writeln!(
+            out,
+            "Node {id} is retired. Stop it if it runs, and keep it from starting again."
+        )?,
         false => writeln!(out, "The cluster has no node {id}.")?,
     }
     ToolError::if_incomplete(client)
@@ -100,14 +120,15 @@ pub fn run(options: &RetireOptions, out: &mut dyn Write) -> ToolResult {
 /// A cluster with ZooKeeper has no quorum.
 fn plan_voter(
     client: &mut ToolClusterClient,
+    open: &BTreeSet<i32>,
     options: &RetireOptions,
 ) -> ToolResult<Option<VoterRetirement>> {
     let quorum = match client.retry(ToolClusterClient::describe_quorum) {
         Err(ToolClientError::Unsupported { .. }) => return Ok(None),
         quorum => quorum?,
     };
-    let racks = running_brokers(client)?;
-    VoterRetirement::plan(client, &quorum, (options.id, &racks), &options.voters)
+    let brokers = (&running_brokers(client)?, open);
+    VoterRetirement::plan(client, &quorum, options.id, brokers, &options.voters)
 }
 
 /// With their racks.
@@ -121,27 +142,40 @@ fn running_brokers(client: &mut ToolClusterClient) -> ClientResult<BTreeMap<i32,
 }
 
 /// Keeps new topics and the balancer off the broker, also if it is started again by mistake.
-fn cordon(client: &mut ToolClusterClient, id: i32) -> ClientResult {
+fn cordon(client: &mut ToolClusterClient, id: i32) -> ToolResult {
+    match set_cordon(client, id, Some("*")) {
+        // It has just stopped.
+        Err(ToolClientError::NoSuchBroker(_)) => Ok(()),
+        Err(error) if error.code() == Some(ErrorCode::InvalidConfig) => {
+            let cluster = client.retry(ToolClusterClient::describe_cluster)?;
+            if cluster.chiplog_balancer != State::Off as i8 {
+                return Err(ToolError::message(format!(
+                    "Broker {id} cannot be cordoned, so the balancer would fill it again: {error}\nUpgrade \
+                     metadata.version, or set chiplog.balance.enable=false until the node is retired."
+                )));
+            }
+            note!("Broker {id} cannot be cordoned, so new replicas are moved too: {error}");
+            Ok(())
+        }
+        result => Ok(result?),
+    }
+}
+
+fn set_cordon(client: &mut ToolClusterClient, id: i32, value: Option<&str>) -> ClientResult {
     let request = IncrementalAlterConfigsRequest {
         resources: vec![AlterConfigsResource {
             resource_type: ConfigResourceKind::Broker as i8,
             resource_name: id.to_string().into(),
             configs: vec![AlterableConfig {
                 name: CORDONED_LOG_DIRS.into(),
-                config_operation: SET,
-                value: Some("*".into()),
+                config_operation: if value.is_some() { SET } else { DELETE },
+                value: value.map(Into::into),
             }],
         }],
         validate_only: false,
     };
     let mut results = client.retry_at_broker(id, &request)?.responses.into_iter();
-    match results.try_for_each(|it| ToolClientError::check(it.error_code, it.error_message)) {
-        Err(error) if error.code() == Some(ErrorCode::InvalidConfig) => {
-            note!("Broker {id} cannot be cordoned, so new replicas are moved too: {error}");
-            Ok(())
-        }
-        result => result,
-    }
+    results.try_for_each(|it| ToolClientError::check(it.error_code, it.error_message))
 }
 
 fn wait_until_stopped(client: &mut ToolClusterClient, id: i32) -> ClientResult {

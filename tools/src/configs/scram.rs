@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
+use std::time::{Duration, Instant};
 
 use protocol::error::ErrorCode;
 use protocol::messages::alter_user_scram_credentials::{
@@ -18,6 +19,8 @@ use crate::tool_error::{ToolError, ToolResult};
 use client::join::join;
 use client::terminal;
 use client::{ToolClientError, ToolClusterClient};
+
+const POLL_PAUSE: Duration = Duration::from_millis(50);
 
 const ITERATIONS_MIN: i32 = 4096;
 /// The length of a salt: 130 random bits, encoded in 32 letters and digits.
@@ -168,6 +171,22 @@ pub fn described(client: &mut ToolClusterClient, user: Option<&str>) -> ToolResu
         json!({"entity": {"user": found.user}, "scram": BTreeMap::from_iter(infos)})
     });
     Ok(rows.collect())
+}
+
+/// Returns when each broker that answers knows the user, or at the client's timeout.
+pub fn wait_until_known(client: &mut ToolClusterClient, user: &str) {
+    let request = DescribeUserScramCredentialsRequest {
+        users: Some(vec![UserName { name: user.into() }]),
+    };
+    let deadline = client.deadline();
+    for broker in client.broker_ids() {
+        while let Ok(response) = client.send_to_broker(broker, &request)
+            && response.results.iter().any(|it| it.error_code != 0)
+            && Instant::now() < deadline
+        {
+            client::backoff::pause(POLL_PAUSE);
+        }
+    }
 }
 
 fn credentials(

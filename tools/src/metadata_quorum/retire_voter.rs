@@ -1,7 +1,8 @@
 //! Takes a node out of the voters, for `cluster retire`. If an even number would remain, a controller that only observes
 //! takes its place first. So a command that was interrupted between the two changes adds no second one.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use clap::Args;
@@ -22,7 +23,7 @@ const VOTERS_MIN: usize = 3;
 #[derive(Args)]
 pub struct VoterOptions {
     /// The controller that takes the place of a voter, with its address on the controllers' listener. By default it is
-    /// one of the registered controllers that do not vote.
+    /// one that does not vote, and is also a running broker that is not cordoned.
     #[arg(long, value_name = "ID@HOST:PORT", value_parser = grow::parse_controller)]
     controller: Option<NamedController>,
     /// Accept a quorum of fewer than three voters.
@@ -39,11 +40,13 @@ pub struct VoterRetirement {
 }
 
 impl VoterRetirement {
-    /// Changes nothing. `None` if the node does not vote. `racks` are those of the running brokers.
+    /// Changes nothing. `None` if the node does not vote. `racks` are those of the running brokers, and the `open` ones
+    /// are not being retired.
     pub fn plan(
         client: &ToolClusterClient,
         quorum: &MetadataQuorumDescription,
-        (id, racks): (i32, &BTreeMap<i32, Option<String>>),
+        id: i32,
+        (racks, open): (&BTreeMap<i32, Option<String>>, &BTreeSet<i32>),
         options: &VoterOptions,
     ) -> ToolResult<Option<Self>> {
         let Some(voter) = quorum.voters.iter().find(|it| it.replica_id == id) else {
@@ -68,16 +71,22 @@ impl VoterRetirement {
                     .count()
             };
             let running = (observers.into_iter().cloned().zip(new))
-                .filter(|(it, _)| !lagging.contains(&it.replica_id));
-            successor = running.min_by_key(|(it, _)| in_rack(it.replica_id));
+                .filter(|(it, _)| !lagging.contains(&it.replica_id))
+                .filter(|(it, _)| !named.is_empty() || open.contains(&it.replica_id));
+            // Older nodes are more likely to be retired next.
+            successor =
+                running.min_by_key(|(it, _)| (in_rack(it.replica_id), Reverse(it.replica_id)));
         }
-        match voters.len() - 1 + usize::from(successor.is_some()) {
+        let others = Vec::from_iter(quorum.voters.iter().filter(|it| it.replica_id != id));
+        let running = others.len() - new_voters::lagging(quorum, &others, 0).len();
+        match running + usize::from(successor.is_some()) {
             0 => Err(ToolError::message(format!(
-                "Node {id} is the only voter, and no other controller runs that could take its place."
+                "Node {id} is the only voter that runs, and no other controller runs that could take its place."
             ))),
             left if left < VOTERS_MIN && !options.force => Err(ToolError::message(format!(
-                "Without node {id} the quorum would have {left} voter(s), and would survive no failure. Start another \
-                 node with the controller role and repeat the command, or use --force."
+                "Without node {id} the quorum would have {left} running voter(s), and would survive no failure. Start \
+                 another node with the controller role and repeat the command, or use --force. Name a controller that \
+                 is no broker with --controller."
             ))),
             _ => Ok(Some(Self {
                 id,

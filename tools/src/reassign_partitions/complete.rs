@@ -20,12 +20,8 @@ pub struct Start {
 
 impl Start {
     pub fn describe(client: &mut ToolClusterClient) -> ToolResult<Start> {
-        let current = CurrentReplicaAssignment::describe(client, None)?;
-        let ongoing = requests::ongoing(client)?;
-        Ok(Start {
-            current: current.without_added_replicas(&ongoing),
-            ongoing: requests::of_operators(ongoing),
-        })
+        let (current, ongoing) = CurrentReplicaAssignment::settled(client, None)?;
+        Ok(Start { current, ongoing })
     }
 
     /// Returns once the new replicas are in sync. `throttle` is in bytes a second for each broker.
@@ -45,13 +41,15 @@ impl Start {
             if throttle.is_some() && self.ongoing.is_empty() {
                 let mut all = self.current.replicas;
                 all.values_mut().for_each(Vec::clear);
-                throttles::clear(client, &ReassignmentJsonFile::of(all), out)?;
+                throttles::clear(
+                    client,
+                    &ReassignmentJsonFile::of(all),
+                    throttles::COPY_RATES,
+                    out,
+                )?;
             }
             return Ok(());
         }
-        note!(
-            "If this command is interrupted, the copying continues. The same command completes it."
-        );
         if let Some(rate) = throttle {
             throttles::set_between_brokers(client, plan, (&self.current, &self.ongoing), rate)?;
         }
@@ -61,10 +59,17 @@ impl Start {
             let text = format!("Error reassigning partition(s):\n{errors}");
             return Err(ToolError::message(text));
         }
-        log_dir_moves::start(client, plan.log_dirs.clone(), None, out)?;
+        let silent = &mut ReassignmentToolOutputWriter {
+            out: &mut std::io::sink(),
+            is_json: false,
+        };
+        log_dir_moves::start(client, plan.log_dirs.clone(), None, silent)?;
+        note!(
+            "If this command is interrupted, the copying continues. The same command completes it."
+        );
         let status = wait::wait(client, plan)?;
         if throttle.is_some() {
-            wait::clear_throttles(client, &status, out)?;
+            wait::clear_throttles(client, &status, throttles::COPY_RATES, out)?;
         }
         match status.is_completed() {
             true => Ok(()),

@@ -9,6 +9,9 @@ use controller::balance::{Plan, Scope};
 use super::complete::Start;
 use super::json_files::ReassignmentJsonFile;
 use super::planning::Measured;
+use super::requests::{self, CurrentReplicaAssignment};
+use super::{plural, throttles};
+use crate::leader_election::{self, LeaderElectionType};
 use crate::tool_error::{ToolError, ToolResult};
 
 /// The default throttle is this many bytes a second more than the moving partitions need for their new records.
@@ -16,6 +19,7 @@ const THROTTLE_DEFAULT: u64 = 50_000_000;
 
 /// The moves that are left to empty a broker.
 pub struct Drain {
+    broker: i32,
     start: Start,
     measured: Measured,
     plan: Plan,
@@ -29,12 +33,17 @@ impl Drain {
         let start = Start::describe(client)?;
         let (mut settled, mut begun) = (start.current.clone(), Vec::new());
         for (at, it) in &start.ongoing {
+            // A move to a broker that has stopped is planned anew.
+            let mut adding = it.adding_replicas.iter();
+            if it.removing_replicas.contains(&broker) && adding.any(|id| !settled.is_running(*id)) {
+                continue;
+            }
             let mut target = it.replicas.clone();
             target.retain(|id| !it.removing_replicas.contains(id));
             if target.contains(&broker) {
                 return Err(ToolError::message(format!(
                     "Partition {at} is being reassigned with a replica on broker {broker}. Wait for the end of that \
-                     reassignment, or cancel it."
+                     reassignment, or cancel it. If it is of another `retire`, repeat that, or give it --cancel."
                 )));
             }
             if it.replicas.contains(&broker) {
@@ -54,6 +63,7 @@ impl Drain {
             )));
         }
         Ok(Drain {
+            broker,
             start,
             measured,
             plan,
@@ -66,19 +76,69 @@ impl Drain {
         self.file.replicas.len()
     }
 
+    /// The other brokers that run and are not cordoned.
+    pub fn open_brokers(&self) -> BTreeSet<i32> {
+        self.measured.open_brokers()
+    }
+
     pub fn print_summary(&self) -> ToolResult {
         self.measured.print_summary(&self.plan)
     }
 
-    /// `throttle` is in bytes a second for each broker.
+    /// `throttle` is in bytes a second for each broker. Without moves it only removes the throttles that an interrupted
+    /// command has left. Replicas may be left if the cluster changes meanwhile.
     pub fn execute(
         self,
         client: &mut ToolClusterClient,
         throttle: Option<i64>,
         out: &mut dyn Write,
     ) -> ToolResult {
+        if self.file.replicas.is_empty() {
+            return remove_throttles(client, self.start, self.broker, out);
+        }
         let default = THROTTLE_DEFAULT + self.measured.growth_of(&self.file);
         let throttle = throttle.unwrap_or(default.cast_signed());
-        self.start.complete(client, &self.file, Some(throttle), out)
+        if let Err(error) = self.start.complete(client, &self.file, Some(throttle), out) {
+            let now = CurrentReplicaAssignment::describe(client, Some(&self.file.topics()))?;
+            let is_one_deleted = !now.unknown_topics.is_empty();
+            return if is_one_deleted { Ok(()) } else { Err(error) };
+        }
+        let moved = Vec::from_iter(self.file.replicas.into_keys());
+        // A preferred leader that cannot be elected now is left to the controller.
+        leader_election::elect(client, LeaderElectionType::Preferred, Some(&moved))?;
+        Ok(())
+    }
+
+    /// Cancels the moves off a broker that are in progress, and removes their throttles.
+    pub fn cancel(client: &mut ToolClusterClient, broker: i32, out: &mut dyn Write) -> ToolResult {
+        let mut own = Start::describe(client)?.ongoing;
+        own.retain(|_, it| it.removing_replicas.contains(&broker));
+        let errors = requests::alter(client, own.keys().map(|at| (at, None)))?.join("\n");
+        if !errors.is_empty() {
+            return Err(ToolError::message(format!(
+                "Error cancelling move(s):\n{errors}"
+            )));
+        }
+        writeln!(out, "Cancelled {} move{}.", own.len(), plural(own.len()))?;
+        let start = Start::describe(client)?;
+        remove_throttles(client, start, broker, out)
+    }
+}
+
+/// Only if a topic is throttled for a copy from the broker.
+fn remove_throttles(
+    client: &mut ToolClusterClient,
+    mut start: Start,
+    broker: i32,
+    out: &mut dyn Write,
+) -> ToolResult {
+    let replicas = &mut start.current.replicas;
+    let topics = BTreeSet::from_iter(replicas.keys().map(|it| it.topic.as_str()));
+    let own = throttles::topics_copied_from(client, topics.into_iter(), broker)?;
+    replicas.retain(|at, _| own.contains(&at.topic));
+    let no_moves = ReassignmentJsonFile::of(Default::default());
+    match own.is_empty() {
+        true => Ok(()),
+        false => start.complete(client, &no_moves, Some(0), out),
     }
 }

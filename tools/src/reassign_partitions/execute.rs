@@ -145,7 +145,7 @@ pub fn cancel(
     out.json(cancelled)?;
     match options.preserve_throttles {
         true => Ok(()),
-        false => throttles::clear(client, plan, out),
+        false => throttles::clear(client, plan, throttles::ALL_RATES, out),
     }
 }
 

@@ -8,7 +8,7 @@ use protocol::ids::BrokerId;
 
 use super::json_files::{self, ReassignmentJsonFile};
 use super::planning::Measured;
-use super::requests::{self, CurrentReplicaAssignment, ReplicasByPartition};
+use super::requests::{CurrentReplicaAssignment, ReplicasByPartition};
 use super::{ReassignPartitionsCommandOptions, ReassignmentToolOutputWriter};
 use crate::connection_options::required;
 use crate::input_file;
@@ -36,10 +36,8 @@ pub fn generate(
     let topics: Option<BTreeSet<&str>> = topics
         .as_ref()
         .map(|it| it.iter().map(String::as_str).collect());
-    let current = CurrentReplicaAssignment::describe(client, topics.as_ref())?.with_all_topics()?;
-    let ongoing = requests::ongoing(client)?;
-    let current = current.without_added_replicas(&ongoing);
-    let ongoing = requests::of_operators(ongoing);
+    let (current, ongoing) = CurrentReplicaAssignment::settled(client, topics.as_ref())?;
+    let current = current.with_all_topics()?;
     if is_minimal && let Some(at) = ongoing.keys().find(|at| current.replicas.contains_key(at)) {
         return Err(ToolError::message(format!(
             "Partition {at} is being reassigned. Wait for the end of that reassignment, or cancel it."

@@ -89,7 +89,10 @@ impl Measured {
                 plural(count)
             );
         }
-        measured.add_traffic(client)?;
+        let mut hosts = current.replicas.values().flatten();
+        if leaving.is_empty() || hosts.any(|it| leaving.contains(it)) {
+            measured.add_traffic(client)?;
+        }
         Ok(measured)
     }
 
@@ -101,7 +104,11 @@ impl Measured {
         unseen: &mut BTreeSet<usize>,
     ) -> ClientResult {
         let request = DescribeLogDirsRequest { topics: None };
-        let response = client.retry_at_broker(self.ids[broker], &request)?;
+        let response = match client.retry_at_broker(self.ids[broker], &request) {
+            // It has stopped meanwhile, and counts as one without a usable directory.
+            Err(ToolClientError::NoSuchBroker(_)) => Default::default(),
+            response => response?,
+        };
         ToolClientError::check(response.error_code, None)?;
         let usable = Vec::from_iter(response.results.iter().filter(|it| it.error_code == 0));
         let of_broker = &mut self.cluster.brokers[broker];
@@ -167,6 +174,13 @@ impl Measured {
             }
         }
         Ok(())
+    }
+
+    pub fn open_brokers(&self) -> BTreeSet<i32> {
+        let all = self.ids.iter().zip(&self.cluster.brokers);
+        all.filter(|it| it.1.role == Role::Open)
+            .map(|it| *it.0)
+            .collect()
     }
 
     /// Fails unless all replicas of the leaving brokers get another one.

@@ -70,6 +70,18 @@ impl CurrentReplicaAssignment {
         Ok(current)
     }
 
+    /// Like [`Self::describe`], without the replicas that are being added, and with the reassignments of operators. These
+    /// are listed twice, since one may begin or end meanwhile.
+    pub fn settled(
+        client: &mut ToolClusterClient,
+        topics: Option<&BTreeSet<&str>>,
+    ) -> ClientResult<(CurrentReplicaAssignment, OngoingReassignments)> {
+        let before = ongoing(client)?;
+        let current = Self::describe(client, topics)?.without_added_replicas(&before);
+        let after = ongoing(client)?;
+        Ok((current.without_added_replicas(&after), of_operators(after)))
+    }
+
     /// Fails if a topic that was asked for does not exist.
     pub fn with_all_topics(self) -> ClientResult<CurrentReplicaAssignment> {
         match self.unknown_topics.first() {

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -21,6 +22,11 @@ const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
 const LOG_DIR_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
 const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
+
+/// The rates that Kafka's tool removes.
+pub const ALL_RATES: &[&str] = &[LEADER_RATE, FOLLOWER_RATE, LOG_DIR_RATE];
+/// The rates of [`set_between_brokers`].
+pub const COPY_RATES: &[&str] = &[LEADER_RATE, FOLLOWER_RATE];
 
 /// The longest value of a setting that a request can carry.
 const VALUE_BYTES_MAX: usize = i16::MAX as usize;
@@ -88,9 +94,11 @@ pub fn set_between_brokers(
         .flat_map(|it| &it.sources | &it.destinations);
     for broker in BTreeSet::from_iter(brokers) {
         // Replicas are moved away from brokers that have failed, too.
-        match current.is_running(broker) {
-            true => alter_broker(client, broker, &rates)?,
-            false => note!("WARN Broker {broker} is not running, and gets no throttle."),
+        match (current.is_running(broker)).then(|| alter_broker(client, broker, &rates)) {
+            None | Some(Err(ToolClientError::NoSuchBroker(_))) => {
+                note!("WARN Broker {broker} is not running, and gets no throttle.");
+            }
+            Some(altered) => altered?,
         }
     }
     Ok(())
@@ -109,10 +117,34 @@ pub fn set_between_log_dirs(
     Ok(())
 }
 
-/// Removes the rates of all brokers, since the plan does not say which were sources, and the throttles of its topics.
+/// Those of `topics` that are throttled for a copy from this broker.
+pub fn topics_copied_from<'a>(
+    client: &mut ToolClusterClient,
+    topics: impl Iterator<Item = &'a str>,
+    broker: i32,
+) -> ClientResult<BTreeSet<String>> {
+    let resources = topics.map(|name| DescribeConfigsResource {
+        resource_type: ConfigResourceKind::Topic as i8,
+        resource_name: name.into(),
+        configuration_keys: Some(vec![LEADER_REPLICAS.into()]),
+    });
+    let request = DescribeConfigsRequest {
+        resources: resources.collect(),
+        ..Default::default()
+    };
+    let (results, ending) = (client.retry_at_any(&request)?.results, format!(":{broker}"));
+    let throttled = results.into_iter().filter(|topic| {
+        let lists = topic.configs.iter().filter_map(|it| it.value.as_deref());
+        (lists.flat_map(|it| it.split(','))).any(|it| it.ends_with(&ending))
+    });
+    Ok(throttled.map(|it| it.resource_name.into_owned()).collect())
+}
+
+/// Removes these rates of all brokers, since the plan does not say which were sources, and the throttles of its topics.
 pub fn clear(
     client: &mut ToolClusterClient,
     plan: &ReassignmentJsonFile,
+    rates: &[&'static str],
     out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     client.retry(ToolClusterClient::refresh)?;
@@ -124,7 +156,7 @@ pub fn clear(
         plural(brokers.len()),
         join(&brokers, ",")
     ))?;
-    let rates = Vec::from([LEADER_RATE, FOLLOWER_RATE, LOG_DIR_RATE].map(|key| (key, None)));
+    let rates = Vec::from_iter(rates.iter().map(|key| (*key, None)));
     for broker in brokers {
         match alter_broker(client, broker, &rates) {
             Err(error) if error.is_unavailable() => {

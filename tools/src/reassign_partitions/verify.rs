@@ -47,7 +47,7 @@ pub fn verify(
             || state == ReassignmentPlanEntryStatus::Missing
     });
     match status.ongoing.is_empty() && !has_unfinished_move && !options.preserve_throttles {
-        true => throttles::clear(client, plan, out),
+        true => throttles::clear(client, plan, throttles::ALL_RATES, out),
         false => Ok(()),
     }
 }

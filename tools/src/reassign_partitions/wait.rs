@@ -53,7 +53,7 @@ pub fn wait_and_finish(
         elect_preferred_leaders(client, &status, out)?;
     }
     if !options.preserve_throttles {
-        clear_throttles(client, &status, out)?;
+        clear_throttles(client, &status, throttles::ALL_RATES, out)?;
     }
     match status.is_completed() {
         true => Ok(()),
@@ -180,10 +180,11 @@ fn elect_preferred_leaders(
 pub fn clear_throttles(
     client: &mut ToolClusterClient,
     status: &ReassignmentPlanStatus<'_>,
+    rates: &[&'static str],
     out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     if status.ongoing.is_empty() {
-        return throttles::clear(client, status.plan, out);
+        return throttles::clear(client, status.plan, rates, out);
     }
     note!(
         "WARN Other reassignments are in progress: the throttles of their topics and of the brokers stay."

@@ -1,5 +1,5 @@
-//! Makes a controller that only observes a dynamic quorum one of its voters (`controller.quorum.auto.join.enable`).
-//! Runs on the controller's shard.
+//! Makes a controller that only observes a dynamic quorum one of its voters (`controller.quorum.auto.join.enable`,
+//! `chiplog.quorum.rejoin.enable`). Runs on the controller's shard.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -23,14 +23,21 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the leader may take for a change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// As in Kafka, a node that is removed while it runs joins again.
-pub(super) async fn join_forever(shard: Rc<Shard>) {
+/// If it joins `always`, it does so again after it is removed while it runs, as in Kafka. Otherwise it only replaces a
+/// voter with its id.
+pub(super) async fn join_forever(shard: Rc<Shard>, always: bool) {
     static FAILURES: LineLimit = LineLimit::few();
     let voter = KraftVoterHandle::of(&shard);
+    let mut is_replacing = false;
     while let Some(change) = voter.inspect(|raft| raft.change_to_join()).await {
-        if let Some(change) = change {
+        let removes = matches!(change, Some(RaftVoterChange::Remove(_)));
+        is_replacing |= removes;
+        if let Some(change) = change.filter(|_| always || is_replacing) {
             match request(&voter.status.node, &change).await {
-                Ok(()) => tracing::info!("joining the quorum: the leader has agreed to {change}"),
+                Ok(()) => {
+                    is_replacing = removes;
+                    tracing::info!("joining the quorum: the leader has agreed to {change}");
+                }
                 Err(error) => {
                     if let Some(more) = FAILURES.due(()) {
                         tracing::warn!(%error, "joining the quorum: could not {change}; retrying{more}");

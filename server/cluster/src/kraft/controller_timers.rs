@@ -51,8 +51,9 @@ pub fn start(
 ) {
     ring::spawn(publish_forever(shard.clone(), settings.clone()));
     ring::spawn(register(shard.clone(), endpoints));
-    if settings.joins_by_itself {
-        ring::spawn(super::auto_join::join_forever(shard.clone()));
+    if settings.joins_by_itself || settings.rejoins {
+        let always = settings.joins_by_itself;
+        ring::spawn(super::auto_join::join_forever(shard.clone(), always));
     }
     ring::spawn(fence_forever(shard.clone()));
     ring::spawn(super::describe_voters::serve_forever(status_of(shard)));

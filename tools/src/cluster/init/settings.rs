@@ -1,6 +1,7 @@
 //! The texts of the files of `cluster init`. Each has its certificates inline, so it works wherever it is put.
 
 use client::join::join;
+use config::{FIRST_USERS_KEY, FIRST_VOTERS_KEY};
 use protocol::base64;
 use protocol::scram_formatter::ScramMechanism;
 use security::sasl::random_salt;
@@ -8,10 +9,6 @@ use security::sasl::random_salt;
 use super::authority::Identity;
 use super::nodes::Node;
 
-/// The setting with the first voters.
-pub const VOTERS_KEY: &str = "chiplog.format.initial.controllers";
-/// The setting with the first users.
-pub const CREDENTIALS_KEY: &str = "chiplog.format.scram.credentials";
 const ADMIN: &str = "admin";
 /// The user as whom the nodes log in to each other.
 const NODE: &str = "chiplog-node";
@@ -47,6 +44,8 @@ default.replication.factor=3
 # Only the cluster's first start reads this. Change it later with `chiplog configs`.
 min.insync.replicas=2
 chiplog.balance.enable=true
+chiplog.quorum.rejoin.enable=true
+chiplog.verify.bytes.per.second=10485760
 
 # Whatever no ACL allows is denied.
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
@@ -60,8 +59,8 @@ ssl.truststore.type=PEM
 {truststore}
 # `chiplog cluster install` formats a new node with these.
 chiplog.cluster.id={cluster_id}
-{VOTERS_KEY}={voters}
-{CREDENTIALS_KEY}={credentials}
+{FIRST_VOTERS_KEY}={voters}
+{FIRST_USERS_KEY}={credentials}
 "
     );
     let connection = format!(
