@@ -58,7 +58,7 @@ fn next_move(disks: &[Disk], logs: &[Log]) -> Option<(usize, usize)> {
 }
 
 /// The disk that takes replicas, and is the emptiest with a further log of this size.
-pub fn emptiest(disks: &[Disk], bytes: u64) -> Option<usize> {
+pub(super) fn emptiest(disks: &[Disk], bytes: u64) -> Option<usize> {
     let open = (0..disks.len()).filter(|it| !disks[*it].is_cordoned);
     open.min_by(|a, b| (disks[*a].fill_with(bytes)).total_cmp(&disks[*b].fill_with(bytes)))
 }

@@ -194,12 +194,15 @@ impl Term {
             self.pause(State::Off);
         }
         let (actions, mut status) = self.moves.advance(situation, &self.measurements);
-        let is_moving = |moves: &Moves| status.moves_left > 0 || moves.has_waiting();
+        let is_busy = status.moves_left > 0;
+        let is_moving = |moves: &Moves| is_busy || moves.has_waiting();
         status.state = match scope {
             Err(state) => state,
-            Ok(Scope::Balance) if is_moving(&self.moves) => State::Balancing,
+            Ok(Scope::Balance) if self.moves.has_waiting() || (is_busy && needs == 0) => {
+                State::Balancing
+            }
             Ok(Scope::Drain) if self.moves.has_waiting() => State::Replacing,
-            Ok(scope) => match (self.plan_if_due(situation, scope), scope) {
+            Ok(scope) => match (self.plan_if_due(situation, scope, is_busy), scope) {
                 (_, Scope::Drain) if is_moving(&self.moves) => State::Replacing,
                 (_, Scope::Balance) if is_moving(&self.moves) => State::Balancing,
                 (state, _) => state,
@@ -208,8 +211,9 @@ impl Term {
         Review { status, actions }
     }
 
-    /// Returns the state that the last plan leaves when its moves have ended.
-    fn plan_if_due(&mut self, situation: Situation<'_>, scope: Scope) -> State {
+    /// Returns the state that the last plan leaves when its moves have ended. While it `is_busy` with moves, only those
+    /// are added that cannot wait.
+    fn plan_if_due(&mut self, situation: Situation<'_>, scope: Scope, is_busy: bool) -> State {
         let (now, calm) = (situation.now, calm_time(situation.settings.wait));
         if let Some((at, _, state)) = self.planned
             && now.saturating_duration_since(at) < calm / CHECKS
@@ -220,6 +224,7 @@ impl Term {
         let mut plan = balance::plan(&known.cluster, scope);
         // A broker evens out its own disks.
         plan.moves.retain(|it| known.changes_brokers(it));
+        (plan.moves).retain(|it| !is_busy || it.reason <= Reason::FullDisk);
         if scope == Scope::Drain {
             (plan.moves).sort_by_key(|it| known.in_sync(situation.image, it));
         }

@@ -51,9 +51,8 @@ pub async fn measure_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
             let moves = ring::offload_concurrent(move || {
                 let measured = measure(&node, &shards);
                 let (sized, disks) = with_sizes(&node, &measured);
-                let emptiest = disks::emptiest(&disks, 0).map(|it| sized[it].directory_id);
                 let moves = fill_min.map(|it| moves_between(&sized, &disks, it));
-                status.balance.set_disks(measured, emptiest);
+                status.balance.set_disks(measured);
                 moves.unwrap_or_default()
             });
             for requested in moves.await {

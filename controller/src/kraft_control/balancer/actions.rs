@@ -5,7 +5,7 @@ use protocol::ids::{BrokerId, PartitionEpoch, PartitionIndex, Uuid};
 use super::measurements::Key;
 use crate::balance::Reason;
 use crate::decision::MetadataRecordsAndResponse;
-use crate::image::{MetadataImage, PartitionImage};
+use crate::image::{DIRECTORY_UNASSIGNED, MetadataImage, PartitionImage};
 use crate::kraft_control::leadership::elect_preferred_leader;
 use crate::reassignments::{ReplicationFactorChange, reassign_one};
 use crate::record::{MetadataRecord, PartitionChangeRecord};
@@ -32,6 +32,8 @@ pub enum Change {
     Start {
         /// The new replicas, or the same in another order.
         replicas: Vec<BrokerId>,
+        /// The directory of each new replica, if that is known.
+        directories: Vec<(BrokerId, Uuid)>,
         /// Why.
         reason: Reason,
         /// What the new replicas have to copy.
@@ -85,8 +87,21 @@ impl Action {
             })
         };
         match &self.change {
-            Change::Start { replicas, rate, .. } => Some(match reassign(Some(replicas))? {
-                MetadataRecord::PartitionChange(it) if it.adding_replicas.is_some() => {
+            Change::Start {
+                replicas,
+                directories,
+                rate,
+                ..
+            } => Some(match reassign(Some(replicas))? {
+                MetadataRecord::PartitionChange(mut it) if it.adding_replicas.is_some() => {
+                    // The broker creates the log there.
+                    for (id, recorded) in replicas.iter().zip(it.directories.iter_mut().flatten()) {
+                        let planned = directories.iter().find(|it| it.0 == *id);
+                        if let Some(planned) = planned.filter(|_| *recorded == DIRECTORY_UNASSIGNED)
+                        {
+                            *recorded = planned.1;
+                        }
+                    }
                     with_rate(*rate, it)
                 }
                 reordered => reordered,
@@ -106,9 +121,15 @@ impl Action {
 fn with_caught_up(now: &PartitionImage) -> Option<Vec<BrokerId>> {
     let (kept, mut dropped): (Vec<&BrokerId>, Vec<_>) =
         (now.adding.iter()).partition(|it| now.is_candidate(**it));
-    let mut removing = now.removing.clone();
-    removing.sort_by_key(|it| now.is_candidate(*it));
-    dropped.extend(removing.iter().take(kept.len()));
+    let mut old = Vec::from_iter(now.replicas.iter().filter(|it| !now.adding.contains(it)));
+    old.sort_by_key(|it| {
+        (
+            now.isr.contains(it),
+            now.is_candidate(**it),
+            !now.removing.contains(it),
+        )
+    });
+    dropped.extend(old.iter().take(kept.len()));
     let replicas = now.replicas.iter().filter(|it| !dropped.contains(it));
     (!kept.is_empty()).then(|| replicas.copied().collect())
 }

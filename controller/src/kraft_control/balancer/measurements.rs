@@ -19,6 +19,8 @@ pub(super) type Key = (Uuid, PartitionIndex);
 pub(super) struct Measurements {
     partitions: BTreeMap<Key, Measured>,
     disks: BTreeMap<BrokerId, Vec<Disk>>,
+    /// The ids of those disks.
+    directories: BTreeMap<BrokerId, Vec<Uuid>>,
     /// The brokers with a failed directory. They move no logs between the others, and so take none.
     failing: BTreeSet<BrokerId>,
     updated_at: Option<Instant>,
@@ -37,6 +39,7 @@ pub(super) struct Measured {
 pub(super) struct NamedCluster {
     pub cluster: Cluster,
     brokers: Vec<BrokerId>,
+    directories: BTreeMap<BrokerId, Vec<Uuid>>,
     pub partitions: Vec<Key>,
 }
 
@@ -68,6 +71,10 @@ impl Measurements {
                     used_bytes: amount(disk.total_bytes.saturating_sub(disk.usable_bytes)),
                     is_cordoned: cordoned.is_some_and(|it| it.contains(&disk.directory_id)),
                 });
+                self.directories
+                    .entry(id)
+                    .or_default()
+                    .push(disk.directory_id);
                 for log in &disk.logs {
                     let key = (log.topic_id, PartitionIndex(log.partition_index));
                     let measured = self.partitions.entry(key).or_default();
@@ -147,6 +154,7 @@ impl Measurements {
                 partitions,
             },
             brokers,
+            directories: self.directories.clone(),
             partitions: keys,
         }
     }
@@ -180,6 +188,14 @@ impl Measured {
 impl NamedCluster {
     pub fn ids(&self, replicas: &[Replica]) -> Vec<BrokerId> {
         replicas.iter().map(|it| self.brokers[it.broker]).collect()
+    }
+
+    /// The directories of those replicas whose disk is known.
+    pub fn directories(&self, replicas: &[Replica]) -> Vec<(BrokerId, Uuid)> {
+        Vec::from_iter(replicas.iter().filter_map(|it| {
+            let (broker, disk) = (self.brokers[it.broker], it.disk?);
+            Some((broker, self.directories[&broker][disk]))
+        }))
     }
 
     /// The number of in-sync replicas of a partition that is to move.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use protocol::balancer::Status;
-use protocol::ids::BrokerId;
+use protocol::ids::{BrokerId, Uuid};
 
 use super::Situation;
 use super::actions::{Action, Change};
@@ -35,6 +35,7 @@ struct Planned {
     key: Key,
     from: Vec<BrokerId>,
     to: Vec<BrokerId>,
+    directories: Vec<(BrokerId, Uuid)>,
     reason: Reason,
     /// Its reassignment was seen in the image.
     has_begun: bool,
@@ -57,6 +58,7 @@ impl Moves {
             key: known.partitions[it.partition],
             from: known.ids(&known.cluster.partitions[it.partition].replicas),
             to: known.ids(&it.replicas),
+            directories: known.directories(&it.replicas),
             reason: it.reason,
             has_begun: false,
         }));
@@ -104,7 +106,13 @@ impl Progress<'_> {
         let measured = self.measurements.of(key);
         let rate = measured.map_or(now.move_rate, |it| self.rate_for(it));
         let mut copying = now.adding.iter().filter(|it| !now.is_candidate(**it));
-        if let Some(obstacle) = copying.find_map(|it| self.obstacle(key, now, *it)) {
+        // Without that replica, too few may be in sync for the move to end.
+        let is_lost =
+            |it: &BrokerId| self.situation.gone.contains(it) && !now.removing.contains(it);
+        let has_copied = now.adding.iter().all(|it| now.isr.contains(it));
+        let lost = (has_copied && now.replicas.iter().any(is_lost))
+            .then_some("another of its replicas is gone");
+        if let Some(obstacle) = copying.find_map(|it| self.obstacle(key, now, *it)).or(lost) {
             (self.actions).push(Action::new(key, now, Change::Cancel(obstacle)));
         } else if rate / 4 > now.move_rate / 3 || rate < now.move_rate / 2 {
             self.actions.push(Action::new(key, now, Change::Rate(rate)));
@@ -172,6 +180,7 @@ impl Progress<'_> {
             self.reserve(now.leader, &added, rate);
             let start = Change::Start {
                 replicas: planned.to.clone(),
+                directories: planned.directories.clone(),
                 reason: planned.reason,
                 bytes: measured.bytes().saturating_mul(added.len() as u64),
                 rate,

@@ -11,6 +11,7 @@ use crate::balance::Reason;
 use crate::decision::MetadataRecordsAndResponse;
 use crate::kraft_control::balancer::{self, Action, Balancer, Change, REVIEW_INTERVAL};
 use crate::record::{MetadataRecord, PartitionChangeRecord};
+use crate::replica_directories::directory_of;
 
 const MB: i64 = 1_000_000;
 const RATE: i64 = 50 * MB;
@@ -72,6 +73,9 @@ impl Brokers {
         self.run_until(State::Balancing);
         self.run(2);
         assert!(!self.moving().is_empty());
+        let now = self.controller.partition(self.moving()[0]);
+        let added = now.adding[0];
+        assert_eq!(directory_of(now, added), Some(directory(added.0, 0)));
     }
 
     fn tick(&mut self) {
@@ -434,4 +438,35 @@ fn a_broker_with_a_failed_directory_gets_nothing() {
     brokers.failing = Some(3);
     brokers.run(2 * WAIT_SECONDS);
     assert_eq!(brokers.counts(), [8, 8, 8, 0]);
+}
+
+#[test]
+fn a_move_ends_although_the_replica_that_was_to_stay_is_destroyed() {
+    let mut brokers = Brokers::using(3);
+    brokers.controller.set_minimum(2);
+    brokers.start_moving();
+    let now = brokers.controller.partition(brokers.moving()[0]);
+    let stays = now.isr.iter().find(|it| !now.removing.contains(it));
+    let stays = *stays.unwrap();
+    brokers.down.insert(stays.0);
+    brokers.run(6 * WAIT_SECONDS);
+    assert!(brokers.has_cancelled("another of its replicas is gone"));
+    let is_whole = |it: &PartitionImage| it.isr.len() == 2 && it.replicas.len() == 2;
+    assert!(brokers.partitions().all(is_whole), "{:?}", brokers.state);
+}
+
+#[test]
+fn a_full_disk_does_not_wait_for_a_long_move() {
+    let mut brokers = Brokers::using(3);
+    brokers.start_moving();
+    let long = brokers.moving()[0];
+    let now = brokers.controller.partition(long);
+    let full = (0..3).find(|it| !now.replicas.contains(&BrokerId(*it)));
+    brokers.other_bytes[full.unwrap() as usize] = 76_000 * MB;
+    for _ in 0..2 * WAIT_SECONDS {
+        brokers.copied.retain(|(index, _), _| *index != long);
+        brokers.tick();
+    }
+    assert!(brokers.moving().contains(&long));
+    assert!(brokers.copies().contains(&Reason::FullDisk));
 }

@@ -19,7 +19,7 @@ use broker::shard::{Shard, tiered_replicas};
 use config::ServerConfig;
 use controller::MetadataImage;
 use controller::image::{PartitionImage, TopicImage};
-use controller::replica_directories::AssignedDirectory;
+use controller::replica_directories::{AssignedDirectory, directory_of};
 use engine::TopicPartition;
 use logging::rate_limit::LineLimit;
 use node::TopicIdPartition;
@@ -204,8 +204,10 @@ async fn create_partitions(
         }
         let settings =
             settings.get_or_insert_with(|| shard.node.topic_settings(image, &topic.name));
-        let status = shard.node.kraft_broker().filter(|_| state.move_rate > 0);
-        if let Some(directory) = status.and_then(|it| it.balance.emptiest()) {
+        // The balancer has chosen the disk.
+        if state.move_rate > 0
+            && let Some(directory) = directory_of(state, shard.node.broker_id)
+        {
             let name = TopicPartition::new(&topic.name, *index);
             shard.node.directories.request_directory(name, directory);
         }

@@ -5,7 +5,6 @@ use std::sync::{Mutex, MutexGuard};
 
 use config::BalanceSettings;
 use protocol::balancer::Status;
-use protocol::ids::Uuid;
 use protocol::messages::broker_heartbeat::ChiplogDisk;
 
 #[derive(Default)]
@@ -15,7 +14,6 @@ pub struct BalanceStatus(Mutex<Exchanged>);
 struct Exchanged {
     settings: Option<BalanceSettings>,
     unsent: Vec<ChiplogDisk>,
-    emptiest: Option<Uuid>,
     balancer: Status,
 }
 
@@ -34,14 +32,8 @@ impl BalanceStatus {
         std::mem::take(&mut self.locked().unsent)
     }
 
-    pub fn set_disks(&self, disks: Vec<ChiplogDisk>, emptiest: Option<Uuid>) {
-        let mut exchanged = self.locked();
-        (exchanged.unsent, exchanged.emptiest) = (disks, emptiest);
-    }
-
-    /// The directory for a replica that the balancer moves to this broker. Its plan counts on the emptiest one.
-    pub fn emptiest(&self) -> Option<Uuid> {
-        self.locked().emptiest
+    pub fn set_disks(&self, disks: Vec<ChiplogDisk>) {
+        self.locked().unsent = disks;
     }
 
     /// That of the controller's last response.
