@@ -78,8 +78,12 @@ impl Site {
     }
 
     fn install(&self, id: usize) -> String {
+        self.install_with(id, "")
+    }
+
+    fn install_with(&self, id: usize, option: &str) -> String {
         let file = fs::read(self.path(&self.file_of(id))).unwrap();
-        let line = format!("cluster install - --to ~/server{id}.properties");
+        let line = format!("cluster install{option} - --to ~/server{id}.properties");
         self.run_with_input(&line, &file).succeeded()
     }
 
@@ -124,7 +128,7 @@ impl Site {
     fn start_three(&mut self) {
         for id in 1..=3 {
             assert!(
-                self.install(id)
+                self.install_with(id, " --new-cluster")
                     .contains("Formatting dynamic metadata voter directory")
             );
         }
@@ -243,7 +247,12 @@ fn nothing_is_overwritten_and_only_the_owner_reads_the_secrets() {
         );
     }
 
-    site.install(1);
+    let first = format!(
+        "cluster install ~/{} --to ~/server1.properties",
+        site.file_of(1)
+    );
+    site.assert_refuses(&first, "add --new-cluster");
+    site.install_with(1, " --new-cluster");
     let other = format!(
         "cluster install ~/{} --to ~/server1.properties",
         site.file_of(2)
@@ -255,11 +264,7 @@ fn nothing_is_overwritten_and_only_the_owner_reads_the_secrets() {
     );
     fs::remove_file(site.path(&site.file_of(1))).unwrap();
     (site.run(&site.init_line(1).replace("~/data", "~/other"))).succeeded();
-    let moved = format!(
-        "cluster install ~/{} --to ~/server1.properties",
-        site.file_of(1)
-    );
-    site.assert_refuses(&moved, "the new file does not name it");
+    site.assert_refuses(&first, "the new file does not name it");
     // A new certificate.
     fs::remove_file(site.path(&site.file_of(1))).unwrap();
     site.run(&site.init_line(1)).succeeded();

@@ -70,9 +70,9 @@ pub fn run(options: &InitOptions, out: &mut dyn Write) -> ToolResult {
         !paths.all(|it| it.starts_with('/')),
         "--log-dirs needs absolute paths, separated by commas.",
     )?;
-    let files = match directory.join(COMMON_FILE).exists() {
-        true => further_files(options)?,
-        false => first_files(options)?,
+    let (files, option) = match directory.join(COMMON_FILE).exists() {
+        true => (further_files(options)?, ""),
+        false => (first_files(options)?, " --new-cluster"),
     };
     let mut builder = DirBuilder::new();
     let nodes = directory.join(NODES_DIRECTORY);
@@ -88,7 +88,7 @@ pub fn run(options: &InitOptions, out: &mut dyn Write) -> ToolResult {
     Ok(writeln!(
         out,
         "\nKeep {} secret. On each new node, with its file from {}:\n  \
-         sudo chiplog cluster install FILE\n  sudo systemctl enable --now --no-block chiplog\n\
+         sudo chiplog cluster install{option} FILE\n  sudo systemctl enable --now --no-block chiplog\n\
          For the tools:\n  export CHIPLOG_COMMAND_CONFIG={}",
         directory.display(),
         nodes.display(),

@@ -25,7 +25,9 @@ use crate::storage::read_settings;
 use crate::tool_error::{ToolError, ToolResult};
 
 /// How long a controller may take to say whether the quorum has a leader.
-const PROBE_TIME_MS: &str = "3000";
+const PROBE_TIME_MS: &str = "15000";
+/// The same if the cluster is said to be new, so that none is expected to answer.
+const PROBE_TIME_MS_OF_NEW: &str = "2000";
 
 /// The options of `install`.
 #[derive(Args)]
@@ -39,6 +41,9 @@ pub struct InstallOptions {
         default_value = "/etc/chiplog/server.properties"
     )]
     to: PathBuf,
+    /// The cluster has never run. Without this, one of its first voters is installed only while the others run.
+    #[arg(long)]
+    new_cluster: bool,
 }
 
 pub fn run(options: &InstallOptions, out: &mut dyn Write) -> ToolResult {
@@ -75,7 +80,14 @@ pub fn run(options: &InstallOptions, out: &mut dyn Write) -> ToolResult {
     if !formatted.collect::<ToolResult<Vec<_>>>()?.contains(&true) {
         // A voter that has lost its log must not vote under the id of its former directory.
         let is_founder = (voters.split(',')).any(|it| it.starts_with(&format!("{id}@")))
-            && !has_leader(&settings)?;
+            && !has_leader(&settings, options.new_cluster)?;
+        if is_founder && !options.new_cluster {
+            return Err(ToolError::message(
+                "No controller of controller.quorum.bootstrap.servers knows a leader, so nothing was changed. If the \
+                 cluster has never run, add --new-cluster. Otherwise start its other nodes, or put their present \
+                 addresses into that setting.",
+            ));
+        }
         let format = StorageFormatCommandOptions::of_new_node(
             (new.path(), cluster_id),
             settings.given("chiplog.format.release.version"),
@@ -98,7 +110,7 @@ pub fn run(options: &InstallOptions, out: &mut dyn Write) -> ToolResult {
 }
 
 /// Whether the cluster runs already. It is asked with the node's own login.
-fn has_leader(settings: &NodeStorageSettings) -> ToolResult<bool> {
+fn has_leader(settings: &NodeStorageSettings, is_new: bool) -> ToolResult<bool> {
     let copied = [
         ("sasl.mechanism", "sasl.mechanism.controller.protocol"),
         (
@@ -110,10 +122,15 @@ fn has_leader(settings: &NodeStorageSettings) -> ToolResult<bool> {
         ("ssl.truststore.location", "ssl.truststore.location"),
     ];
     let copied = (copied.into_iter()).filter_map(|(key, own)| Some((key, settings.given(own)?)));
+    let time = if is_new {
+        PROBE_TIME_MS_OF_NEW
+    } else {
+        PROBE_TIME_MS
+    };
     let fixed = [
         ("security.protocol", "SASL_SSL"),
-        ("request.timeout.ms", PROBE_TIME_MS),
-        ("default.api.timeout.ms", PROBE_TIME_MS),
+        ("request.timeout.ms", time),
+        ("default.api.timeout.ms", time),
     ];
     let properties = (copied.chain(fixed)).map(|(key, value)| (key.to_owned(), value.to_owned()));
     let values = ValidatedConfigValues::new(properties.collect(), known_properties::common)?;

@@ -58,15 +58,7 @@ pub struct RetireOptions {
 pub fn run(options: &RetireOptions, out: &mut dyn Write) -> ToolResult {
     let (client, id) = (&mut options.connect.client(CLIENT_ID)?, options.id);
     if options.cancel {
-        if running_brokers(client)?.contains_key(&id) {
-            match set_cordon(client, id, None) {
-                // The cluster has no cordons.
-                Err(error) if error.code() == Some(ErrorCode::InvalidConfig) => {}
-                result => result?,
-            }
-        }
-        Drain::cancel(client, id, out)?;
-        return ToolError::if_incomplete(client);
+        return cancel(client, id, out);
     }
     let mut drain = Drain::plan(client, id)?;
     let voter = plan_voter(client, &drain.open_brokers(), options)?;
@@ -115,6 +107,18 @@ pub fn run(options: &RetireOptions, out: &mut dyn Write) -> ToolResult {
         false => writeln!(out, "The cluster has no node {id}.")?,
     }
     ToolError::if_incomplete(client)
+}
+
+fn cancel(client: &mut ToolClusterClient, id: i32, out: &mut dyn Write) -> ToolResult {
+    Drain::cancel(client, id, out)?;
+    match set_cordon(client, id, None) {
+        Err(ToolClientError::NoSuchBroker(_)) => Err(ToolError::message(format!(
+            "Broker {id} does not run, so its cordon stays. Start it, and repeat the command."
+        ))),
+        // With that code the cluster has no cordons.
+        Err(error) if error.code() != Some(ErrorCode::InvalidConfig) => Err(error.into()),
+        _ => ToolError::if_incomplete(client),
+    }
 }
 
 /// A cluster with ZooKeeper has no quorum.

@@ -69,7 +69,7 @@ impl Start {
         );
         let status = wait::wait(client, plan)?;
         if throttle.is_some() {
-            wait::clear_throttles(client, &status, throttles::COPY_RATES, out)?;
+            wait::clear_throttles(client, (plan, &status.ongoing), throttles::COPY_RATES, out)?;
         }
         match status.is_completed() {
             true => Ok(()),

@@ -10,7 +10,7 @@ use super::complete::Start;
 use super::json_files::ReassignmentJsonFile;
 use super::planning::Measured;
 use super::requests::{self, CurrentReplicaAssignment};
-use super::{plural, throttles};
+use super::{ReassignmentToolOutputWriter, plural, throttles, wait};
 use crate::leader_election::{self, LeaderElectionType};
 use crate::tool_error::{ToolError, ToolResult};
 
@@ -136,9 +136,14 @@ fn remove_throttles(
     let topics = BTreeSet::from_iter(replicas.keys().map(|it| it.topic.as_str()));
     let own = throttles::topics_copied_from(client, topics.into_iter(), broker)?;
     replicas.retain(|at, _| own.contains(&at.topic));
-    let no_moves = ReassignmentJsonFile::of(Default::default());
-    match own.is_empty() {
-        true => Ok(()),
-        false => start.complete(client, &no_moves, Some(0), out),
+    if own.is_empty() {
+        return Ok(());
     }
+    replicas.values_mut().for_each(Vec::clear);
+    let plan = ReassignmentJsonFile::of(start.current.replicas);
+    let out = &mut ReassignmentToolOutputWriter {
+        out,
+        is_json: false,
+    };
+    wait::clear_throttles(client, (&plan, &start.ongoing), throttles::COPY_RATES, out)
 }

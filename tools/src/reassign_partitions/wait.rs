@@ -8,6 +8,7 @@ use indicatif::BinaryBytes;
 
 use super::json_files::ReassignmentJsonFile;
 use super::log_dir_moves::{self, LogsByReplica, TopicPartitionReplica};
+use super::requests::OngoingReassignments;
 use super::verify::{ReassignmentPlanEntryStatus, ReassignmentPlanStatus};
 use super::{ReassignPartitionsCommandOptions, ReassignmentToolOutputWriter, plural, throttles};
 use crate::leader_election::{self, LeaderElectionType};
@@ -53,7 +54,7 @@ pub fn wait_and_finish(
         elect_preferred_leaders(client, &status, out)?;
     }
     if !options.preserve_throttles {
-        clear_throttles(client, &status, throttles::ALL_RATES, out)?;
+        clear_throttles(client, (plan, &status.ongoing), throttles::ALL_RATES, out)?;
     }
     match status.is_completed() {
         true => Ok(()),
@@ -179,18 +180,18 @@ fn elect_preferred_leaders(
 /// Removes the throttles that no other reassignment needs.
 pub fn clear_throttles(
     client: &mut ToolClusterClient,
-    status: &ReassignmentPlanStatus<'_>,
+    (plan, ongoing): (&ReassignmentJsonFile, &OngoingReassignments),
     rates: &[&'static str],
     out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
-    if status.ongoing.is_empty() {
-        return throttles::clear(client, status.plan, rates, out);
+    if ongoing.is_empty() {
+        return throttles::clear(client, plan, rates, out);
     }
     note!(
         "WARN Other reassignments are in progress: the throttles of their topics and of the brokers stay."
     );
-    let busy: BTreeSet<&str> = status.ongoing.keys().map(|at| at.topic.as_str()).collect();
-    let idle = &status.plan.topics() - &busy;
+    let busy: BTreeSet<&str> = ongoing.keys().map(|at| at.topic.as_str()).collect();
+    let idle = &plan.topics() - &busy;
     match idle.is_empty() {
         true => Ok(()),
         false => throttles::clear_topics(client, idle, out),

@@ -72,6 +72,12 @@ fn patches_restore_the_bytes_of_a_segment_or_are_refused() {
         ]
         .map(|it| patch.clone().add(it));
         assert!(wrong.iter().all(Result::is_err), "seed {seed}");
+        for end in [finding.bytes.end - 1, finding.bytes.end + 1] {
+            let mut other_length = finding.clone();
+            other_length.bytes.end = end;
+            let mut patch = crate::verify::Patch::of(segment, &other_length).unwrap();
+            assert!(patch.add(&intact[bytes.start..]).is_err(), "seed {seed}");
+        }
         patch.add(&intact[bytes.start..]).unwrap();
         patch.write(&crate::LogDirectoryHealth::default()).unwrap();
         assert!(

@@ -28,16 +28,22 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) async fn join_forever(shard: Rc<Shard>, always: bool) {
     static FAILURES: LineLimit = LineLimit::few();
     let voter = KraftVoterHandle::of(&shard);
-    let mut is_replacing = false;
-    while let Some(change) = voter.inspect(|raft| raft.change_to_join()).await {
-        let removes = matches!(change, Some(RaftVoterChange::Remove(_)));
-        is_replacing |= removes;
-        if let Some(change) = change.filter(|_| always || is_replacing) {
+    let mut replaced = None;
+    while let Some((change, voters)) = voter
+        .inspect(|raft| (raft.change_to_join(), raft.voters().to_vec()))
+        .await
+    {
+        if let Some(RaftVoterChange::Remove(former)) = change {
+            replaced = Some(former);
+        }
+        replaced.take_if(|former| {
+            voters
+                .iter()
+                .any(|it| it.key.id == former.id && it.key != *former)
+        });
+        if let Some(change) = change.filter(|_| always || replaced.is_some()) {
             match request(&voter.status.node, &change).await {
-                Ok(()) => {
-                    is_replacing = removes;
-                    tracing::info!("joining the quorum: the leader has agreed to {change}");
-                }
+                Ok(()) => tracing::info!("joining the quorum: the leader has agreed to {change}"),
                 Err(error) => {
                     if let Some(more) = FAILURES.due(()) {
                         tracing::warn!(%error, "joining the quorum: could not {change}; retrying{more}");
