@@ -66,6 +66,8 @@ struct ClusterReplicationStatus {
     demotion: Option<Demotion>,
     /// `None` if it is off.
     balancer: Option<balancer::Status>,
+    /// The voters of the quorum that are behind its leader.
+    absent_voters: Vec<i32>,
     brokers: Vec<ClusterStatusBrokerEntry>,
     partitions: Vec<PartitionReplicationStatus>,
 }
@@ -147,6 +149,7 @@ impl ClusterReplicationStatus {
             controller: Some(metadata.controller_id).filter(|id| *id >= 0),
             demotion: None,
             balancer: None,
+            absent_voters: Vec::new(),
             brokers: brokers.into_values().collect(),
             partitions,
         }
@@ -160,7 +163,11 @@ impl ClusterReplicationStatus {
             .election_timeout
             .min(client.settings().request_timeout);
         match client.with_request_timeout(timeout, ToolClusterClient::describe_quorum) {
-            Ok(quorum) => self.controller = Some(quorum.leader_id),
+            Ok(quorum) => {
+                self.controller = Some(quorum.leader_id);
+                self.absent_voters =
+                    crate::metadata_quorum::lagging(&quorum, &Vec::from_iter(&quorum.voters), 0);
+            }
             Err(error) if error.is_temporary() => {
                 note!("WARN The active controller is not known: {error}");
                 self.controller = None;

@@ -14,6 +14,7 @@ use clap::{Args, Subcommand};
 use crate::connection_options::BrokerOrControllerConnectionOptions;
 use crate::tool_error::ToolResult;
 pub use change_voters::unregister_controller;
+pub use new_voters::lagging;
 pub use retire_voter::{VoterOptions, VoterRetirement};
 
 const CLIENT_ID: &str = "chiplog-metadata-quorum";

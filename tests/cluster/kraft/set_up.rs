@@ -202,16 +202,16 @@ fn a_secured_cluster_is_set_up_and_replaces_a_voter() {
             .succeeded()
             .contains("Node 1 is retired.")
     );
-    assert!(
-        site.run("cluster retire 1")
-            .succeeded()
-            .contains("has no node 1")
-    );
+    site.assert_refuses("cluster retire 1", "has no node 1");
     site.wait_for_replicas(&[6; 3]);
     site.kill(2);
     site.run("topics --create --topic later --replication-factor 2")
         .succeeded();
     site.assert_has_the_record();
+    reach_sparingly("the dead voter is named", SOON, || {
+        let report = site.run("cluster").output;
+        report.contains("Voter 2 does not follow").then_some(())
+    });
     let log = fs::read_to_string(site.path("3.log")).unwrap();
     assert!(
         !log.contains("has no effect") && !log.contains("unknown"),

@@ -68,6 +68,13 @@ impl ClusterReplicationStatus {
         }
         if let Some(balancer) = self.balancer {
             writeln!(out, "The balancer {balancer}.")?;
+            // Once their replicas are replaced, nothing else here shows them.
+            for id in &self.absent_voters {
+                writeln!(
+                    out,
+                    "Voter {id} does not follow the quorum. Start it, or retire it."
+                )?;
+            }
         }
         writeln!(out)?;
         self.print_brokers(out)?;
@@ -230,6 +237,7 @@ mod tests {
             controller: Some(1),
             demotion: None,
             balancer: None,
+            absent_voters: Vec::new(),
             brokers: vec![
                 ClusterStatusBrokerEntry { id: 1, address },
                 ClusterStatusBrokerEntry {

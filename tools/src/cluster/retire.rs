@@ -104,7 +104,7 @@ pub fn run(options: &RetireOptions, out: &mut dyn Write) -> ToolResult {
             out,
             "Node {id} is retired. Stop it if it runs, and keep it from starting again."
         )?,
-        false => writeln!(out, "The cluster has no node {id}.")?,
+        false => return Err(ToolError::message(format!("The cluster has no node {id}."))),
     }
     ToolError::if_incomplete(client)
 }
@@ -113,7 +113,7 @@ fn cancel(client: &mut ToolClusterClient, id: i32, out: &mut dyn Write) -> ToolR
     Drain::cancel(client, id, out)?;
     match set_cordon(client, id, None) {
         Err(ToolClientError::NoSuchBroker(_)) => Err(ToolError::message(format!(
-            "Broker {id} does not run, so its cordon stays. Start it, and repeat the command."
+            "Broker {id} does not run, so its cordon stays. Unless it is retired already, start it and repeat the command."
         ))),
         // With that code the cluster has no cordons.
         Err(error) if error.code() != Some(ErrorCode::InvalidConfig) => Err(error.into()),

@@ -210,7 +210,8 @@ pub enum RaftReplicaReport {
     #[error(
         "this controller is only an observer: the voter with its node.id has another directory, so the quorum has one \
          voter less than it counts. Run `chiplog metadata-quorum remove-controller --controller-id {} \
-         --controller-directory-id {}`, and then `add-controller` on this node",
+         --controller-directory-id {}`, and then `add-controller` on this node. With chiplog.quorum.rejoin.enable or \
+         controller.quorum.auto.join.enable it does that by itself",
         .0.id, .0.directory
     )]
     OtherDirectory(RaftReplicaKey),
