@@ -7,6 +7,7 @@
 mod base_image;
 mod container;
 mod debian_machine;
+mod helm_chart;
 mod image;
 mod kerberos;
 mod log_format;

@@ -39,6 +39,7 @@ pub fn run(coverage: Suite) -> Result<(), XtaskError> {
     system_packages::install_missing(coverage)?;
     console::require_node()?;
     peers::install_seaweedfs()?;
+    peers::install_helm()?;
     format()?;
     let (downloaded, built) = thread::scope(|scope| {
         // A failure is reported without waiting for the build.

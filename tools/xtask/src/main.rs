@@ -46,7 +46,7 @@ usage: cargo xtask <chore>
   console [--write]
                  format, lints and types of the console's scripts (needs Node.js and npm); --write
                  formats them, and renews the vendored files
-  peers          bring Apache Kafka's jars and SeaweedFS into target/peers (needs Java, Maven, micromamba)
+  peers          bring Apache Kafka's jars, SeaweedFS and Helm into target/peers (needs Java, Maven, micromamba)
   data           bring the real data set of the tests into target/data (needs Python and pip)
   gen-messages [--check] [--jars DIRECTORY]
                  write protocol/src/messages from the schemas of Kafka's jars; --check compares
@@ -80,7 +80,9 @@ fn run(arguments: &[String]) -> Result<(), XtaskError> {
         ["package", arguments @ ..] => package::run(arguments),
         ["console"] => console::run(LintMode::Check),
         ["console", "--write"] => console::run(LintMode::Write),
-        ["peers"] => peers::run().and_then(|()| peers::install_seaweedfs()),
+        ["peers"] => peers::run()
+            .and_then(|()| peers::install_seaweedfs())
+            .and_then(|()| peers::install_helm()),
         ["peers", "kafka-4"] => peers::run(),
         ["data"] => data::run(),
         ["gen-messages"] => gen_messages::run(CodegenMode::Write, None),

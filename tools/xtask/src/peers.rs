@@ -4,7 +4,7 @@
 //! tests/peers/pom.xml selects the versions. The jars are downloaded to target/peers/libs, with a
 //! copy of the pom; they are downloaded again if the pom changes. Beside them is an archive of
 //! their classes, with which the JVMs of tests start sooner. Kafka 4, its Streams, jmx_exporter, the metadata shell
-//! and Aiven's plugin each have a pom and a folder of their own below both. SeaweedFS, the tests' S3 server, comes from
+//! and Aiven's plugin each have a pom and a folder of their own below both. SeaweedFS, the tests' S3 server, and Helm come from
 //! conda-forge.
 
 use std::fs;
@@ -38,17 +38,38 @@ pub fn install_seaweedfs() -> Result<(), XtaskError> {
     if launch::seaweedfs::program(&peers).is_some() {
         return Ok(());
     }
-    let missing = "the tests of tiered storage need SeaweedFS 4.18 as their S3 server: put its program `weed` \
-                   on the PATH, or install micromamba, with which this command fetches it from conda-forge";
-    require(&["micromamba", "--version"], missing)?;
-    let prefix = peers.join("seaweedfs");
+    let need = "the tests of tiered storage need `weed` of SeaweedFS 4.18 as their S3 server";
+    fetch_from_conda_forge("seaweedfs", &["seaweedfs=4.18"], need)
+}
+
+/// Installs Helm into target/peers/helm, unless it exists there or release 4 is on the path.
+pub fn install_helm() -> Result<(), XtaskError> {
+    let is_on_path = require(&["sh", "-c", "helm version --short | grep -q ^v4"], "").is_ok();
+    if is_on_path || target_directory().join("peers/helm/bin/helm").exists() {
+        return Ok(());
+    }
+    let need = "the tests of the chart need `helm` of Helm 4";
+    fetch_from_conda_forge("helm", &["kubernetes-helm=4.2"], need)
+}
+
+/// Installs `packages` into a new `folder` of target/peers. `need` names their programs for a user without micromamba.
+pub fn fetch_from_conda_forge(
+    folder: &str,
+    packages: &[&str],
+    need: &str,
+) -> Result<(), XtaskError> {
+    let missing = format!(
+        "{need} on the PATH. Or install micromamba, with which this command fetches from conda-forge"
+    );
+    require(&["micromamba", "--version"], &missing)?;
+    let prefix = target_directory().join("peers").join(folder);
     fs::remove_dir_all(&prefix).or_else(ignore_missing)?;
     succeed(
         Command::new("micromamba")
             .args(["create", "--yes", "--quiet", "--override-channels"])
             .args(["--channel", "conda-forge", "--prefix"])
             .arg(prefix)
-            .arg("seaweedfs=4.18"),
+            .args(packages),
     )
 }
 
