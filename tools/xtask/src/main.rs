@@ -3,6 +3,7 @@
 //! Each one is in the module of the same name. They never prompt for input, so that they run without a
 //! terminal.
 
+mod architecture;
 mod chaos;
 mod check;
 mod clients;
@@ -13,6 +14,7 @@ mod data;
 mod defects;
 mod fuzz;
 mod gen_messages;
+mod machines;
 mod package;
 mod peers;
 mod step;
@@ -41,6 +43,8 @@ usage: cargo xtask <chore>
                  with ZooKeeper or one of Kafka's controllers (these need Java and Maven)
   chaos [--seed S] [--minutes M]
                  check what clients of three brokers observe during random faults; --help for more
+  machines [--kernel NAME] [--architecture NAME]
+                 the crash tests and a load with three nodes on other kernels and on aarch64, in qemu; --help for more
   package [--output DIRECTORY]
                  a static binary, a Debian package and the context for a container image; --help for more
   console [--write]
@@ -77,6 +81,7 @@ fn run(arguments: &[String]) -> Result<(), XtaskError> {
         ["clients", arguments @ ..] => clients::run(arguments),
         ["cluster", arguments @ ..] => cluster::run(arguments),
         ["chaos", arguments @ ..] => chaos::run(arguments),
+        ["machines", arguments @ ..] => machines::run(arguments),
         ["package", arguments @ ..] => package::run(arguments),
         ["console"] => console::run(LintMode::Check),
         ["console", "--write"] => console::run(LintMode::Write),

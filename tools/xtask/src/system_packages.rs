@@ -1,4 +1,4 @@
-//! Looks for all that a check needs of the machine, and installs the Debian packages that are missing.
+//! Looks for all that a task needs of the machine, and installs the Debian packages that are missing.
 
 use std::process::Command;
 
@@ -29,11 +29,12 @@ const FOR_CHECK: &[(&str, &str)] = &[
     ("command -v tmux", "tmux"),
     ("command -v setcap", "libcap2-bin"),
     ("command -v patchelf", "patchelf"),
-    (
-        "command -v mmdebstrap && test -e /usr/share/keyrings/debian-archive-keyring.gpg",
-        "mmdebstrap debian-archive-keyring",
-    ),
+    MMDEBSTRAP,
 ];
+pub const MMDEBSTRAP: (&str, &str) = (
+    "command -v mmdebstrap && test -e /usr/share/keyrings/debian-archive-keyring.gpg",
+    "mmdebstrap debian-archive-keyring",
+);
 const FOR_FULL_CHECK: &[(&str, &str)] = &[
     ("command -v debootstrap", "debootstrap"),
     ("command -v haproxy", "haproxy"),
@@ -41,17 +42,22 @@ const FOR_FULL_CHECK: &[(&str, &str)] = &[
 
 /// Installs what is missing. Without root or apt, the error has the one command for that.
 pub fn install_missing(suite: Suite) -> Result<(), XtaskError> {
-    let mut packages = missing(FOR_CHECK);
-    if suite == Suite::Full {
-        packages.extend(missing(FOR_FULL_CHECK));
+    match suite == Suite::Full {
+        true => install(&[FOR_CHECK, FOR_FULL_CHECK].concat()),
+        false => install(FOR_CHECK),
     }
+}
+
+/// The same for another task. Each of `needed` has a shell command that succeeds if it is installed, and Debian's packages.
+pub fn install(needed: &[(&str, &'static str)]) -> Result<(), XtaskError> {
+    let packages = missing(needed);
     if packages.is_empty() {
         return Ok(());
     }
     let names = packages.join(" ");
     if !rustix::process::geteuid().is_root() || !succeeds("command -v apt-get") {
         return Err(XtaskError::new(format!(
-            "programs of the tests are missing. On Debian:\n    \
+            "programs that this task needs are missing. On Debian:\n    \
              sudo apt-get update && sudo apt-get install --no-install-recommends {names}"
         )));
     }
