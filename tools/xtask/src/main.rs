@@ -14,6 +14,7 @@ mod data;
 mod defects;
 mod fuzz;
 mod gen_messages;
+mod kubernetes;
 mod machines;
 mod package;
 mod peers;
@@ -47,6 +48,8 @@ usage: cargo xtask <chore>
                  the crash tests and a load with three nodes on other kernels and on aarch64, in qemu; --help for more
   package [--output DIRECTORY]
                  a static binary, a Debian package and the context for a container image; --help for more
+  kubernetes [PART]
+                 the image under podman, and the Helm chart on an API server; needs root; --help for more
   console [--write]
                  format, lints and types of the console's scripts (needs Node.js and npm); --write
                  formats them, and renews the vendored files
@@ -83,6 +86,7 @@ fn run(arguments: &[String]) -> Result<(), XtaskError> {
         ["chaos", arguments @ ..] => chaos::run(arguments),
         ["machines", arguments @ ..] => machines::run(arguments),
         ["package", arguments @ ..] => package::run(arguments),
+        ["kubernetes", arguments @ ..] => kubernetes::run(arguments),
         ["console"] => console::run(LintMode::Check),
         ["console", "--write"] => console::run(LintMode::Write),
         ["peers"] => peers::run()
