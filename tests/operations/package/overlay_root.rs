@@ -28,6 +28,7 @@ const MOUNT: &str = r#"
     mknod -m 666 dev/random c 1 8
     mknod -m 666 dev/urandom c 1 9
     ln -s /proc/self/fd dev/fd
+    ln -s fd/0 dev/stdin
     rm -f etc/hosts
 "#;
 

@@ -33,9 +33,7 @@ fn pods_return_at_other_addresses_and_without_a_volume() {
     let Some(mut set) = StatefulSet::enter(test, "replicas=3") else {
         return;
     };
-    let mut pods = [0, 1, 2].map(|index| set.start(index, index as i32 + 1));
-    pods.iter_mut()
-        .for_each(TestContainerProcess::wait_until_ready);
+    let mut pods = set.start_all::<3>();
     let produce = format!("{TOOL} console-producer --topic t");
     set.image.shell(&format!("echo first | {produce}"));
 
@@ -45,8 +43,7 @@ fn pods_return_at_other_addresses_and_without_a_volume() {
             fs::remove_dir_all(set.image.root.path(&format!("{VOLUME}/1"))).unwrap();
         }
         let network = index as i32 + 4;
-        pods[index] = set.start(index, network);
-        pods[index].wait_until_ready();
+        pods[index] = set.restart(index, network);
         for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
             let request = &set.node()[probe]["httpGet"];
             let port = request["port"].as_u64().unwrap() as u16;
@@ -75,9 +72,7 @@ fn hooks_store_users_and_retire_only_the_brokers_that_are_removed() {
     };
     let [three, four] = [3, 4].map(|it| Rendered::with(&format!("{secured},replicas={it}")));
     set.mount_secrets();
-    let mut pods = [0, 1, 2, 3].map(|index| set.start(index, index as i32 + 1));
-    pods.iter_mut()
-        .for_each(TestContainerProcess::wait_until_ready);
+    let mut pods = set.start_all::<4>();
     set.run_job(&four, "after-change");
     let as_admin = "chiplog topics --command-config /etc/chiplog/admin.properties";
     let create = format!("{as_admin} --create --topic t --replica-assignment 3:0:1 2>&1 || true");
@@ -101,8 +96,7 @@ fn hooks_store_users_and_retire_only_the_brokers_that_are_removed() {
         (!brokers.contains("chiplog-3")).then_some(())
     });
 
-    pods[3] = set.start(3, 5);
-    pods[3].wait_until_ready();
+    pods[3] = set.restart(3, 5);
     set.run_job(&four, "after-change");
     // The controller refuses this while the broker is cordoned.
     let create = create.replace("--topic t", "--topic u");
@@ -129,22 +123,37 @@ impl StatefulSet {
         })
     }
 
-    /// The pod gets its name only after it has started.
-    fn start(&mut self, index: usize, network: i32) -> TestContainerProcess {
+    fn start_all<const COUNT: usize>(&mut self) -> [TestContainerProcess; COUNT] {
+        let mut pods = std::array::from_fn(|index| {
+            self.publish(index, Some(index as i32 + 1));
+            self.start(index, index as i32 + 1)
+        });
+        pods.iter_mut()
+            .for_each(TestContainerProcess::wait_until_ready);
+        pods
+    }
+
+    /// A voter gets its name only after it has started.
+    fn restart(&mut self, index: usize, network: i32) -> TestContainerProcess {
         self.publish(index, None);
-        self.image.network = Some(self.networks.namespace(network));
-        self.image
-            .shell(&format!("mkdir -p {VOLUME}/{index}/lost+found"));
-        let line = command_line(self.node(), index, &self.node()["command"]);
-        let mut pod = self.image.start_with(
-            &[("KAFKA_LOG_DIRS", &format!("{VOLUME}/{index}"))],
-            &Vec::from_iter(line.iter().map(String::as_str)),
-        );
+        let mut pod = self.start(index, network);
         if index < 3 {
             pod.wait_for_line("the controller listens");
         }
         self.publish(index, Some(network));
+        pod.wait_until_ready();
         pod
+    }
+
+    fn start(&mut self, index: usize, network: i32) -> TestContainerProcess {
+        self.image.network = Some(self.networks.namespace(network));
+        self.image
+            .shell(&format!("mkdir -p {VOLUME}/{index}/lost+found"));
+        let line = command_line(self.node(), index, &self.node()["command"]);
+        self.image.start_with(
+            &[("KAFKA_LOG_DIRS", &format!("{VOLUME}/{index}"))],
+            &Vec::from_iter(line.iter().map(String::as_str)),
+        )
     }
 
     fn stop(&mut self, index: usize, pod: &mut TestContainerProcess) {

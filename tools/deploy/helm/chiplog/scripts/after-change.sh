@@ -12,7 +12,7 @@ for file in /etc/chiplog/users/*; do
     fi
 done
 
-for id in $(awk -v first="$REPLICAS" '$1 ~ /^[0-9]+$/ && $1 >= first { print $1 }' <<<"$endpoints"); do
+for id in $(awk -f "${0%/*}/removed.awk" <<<"$endpoints"); do
     chiplog cluster retire "$id"
 done
 

@@ -1,7 +1,7 @@
 # Moves all replicas off the brokers whose pods the change removes. If that fails, Helm does not make the change.
 set -euo pipefail
 
-brokers=$(chiplog cluster list-endpoints --include-fenced-brokers | awk -v first="$REPLICAS" '$1 ~ /^[0-9]+$/ && $1 >= first { print $1 }' | sort -rn)
+brokers=$(chiplog cluster list-endpoints --include-fenced-brokers | awk -f "${0%/*}/removed.awk" | sort -rn)
 for id in $brokers; do
     chiplog cluster retire "$id" --no-wait
 done

@@ -41,7 +41,9 @@ sasl.mechanism.inter.broker.protocol=PLAIN
 sasl.mechanism.controller.protocol=PLAIN
 listener.name.controller.sasl.enabled.mechanisms=PLAIN
 listener.name.sasl_ssl.sasl.enabled.mechanisms=SCRAM-SHA-512,PLAIN
+{{- if $external }}
 listener.name.external.sasl.enabled.mechanisms=SCRAM-SHA-512
+{{- end }}
 {{- range list "controller" "sasl_ssl" }}
 listener.name.{{ . }}.plain.sasl.jaas.config={{ include "chiplog.login" . }} user_chiplog-node="${env:NODE_PASSWORD}";
 {{- end }}

@@ -29,6 +29,7 @@ spec:
           resources: { requests: { cpu: 100m, memory: 128Mi }, limits: { memory: 1Gi } }
           env:
             {{- include "chiplog.variables" $ | nindent 12 }}
+            - { name: RELEASE, value: {{ quote $name }} }
             - { name: REPLICAS, value: "{{ int $.Values.replicas }}" }
           volumeMounts:
             - { name: config, mountPath: /mnt/shared/config, readOnly: true }
