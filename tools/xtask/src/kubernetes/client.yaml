@@ -15,7 +15,7 @@ data:
     for ((round = 0; ; round++)); do
         if [[ -e /out/stop ]]; then break; fi
         records=$(seq -f "$round-%g:$(printf %0200d 0)" 500)
-        if chiplog console-producer --topic orders --request-required-acks all --property parse.key=true --property key.separator=: <<<"$records"; then
+        if chiplog console-producer --topic orders --request-required-acks all --request-timeout-ms 30000 --property parse.key=true --property key.separator=: <<<"$records"; then
             cut -d: -f1 <<<"$records" >>/out/acknowledged
         else
             echo "$round" >>/out/failed
@@ -33,7 +33,7 @@ spec:
   securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000, seccompProfile: { type: RuntimeDefault } }
   containers:
     - name: client
-      image: localhost/chiplog
+      image: localhost/chiplog:test
       imagePullPolicy: Never
       securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
       command: [bash, /config/produce.sh]

@@ -8,8 +8,8 @@ use super::directory;
 use super::shell::{shell, shell_with};
 use crate::step::{XtaskError, timed};
 
-/// The name of the built image.
-pub const IMAGE: &str = "localhost/chiplog";
+/// The name of the built image. With the tag `latest` a kubelet would pull it.
+pub const IMAGE: &str = "localhost/chiplog:test";
 
 const CONTEXT: &str = r#"
     rm -rf "$1"
@@ -55,7 +55,7 @@ pub fn run_with_each_profile() -> Result<(), XtaskError> {
         print!(
             "{}",
             shell(&format!(
-                "SECCOMP=$DEPLOY/seccomp.json OPTIONS=--cgroups=disabled\n{script}"
+                "SECCOMP=$DEPLOY/seccomp.json OPTIONS=--cgroups=disabled CHECK=true\n{script}"
             ))?
         );
         Ok(())

@@ -1,4 +1,4 @@
-//! Stands in for what Kubernetes has besides its control plane: six machines in three zones, their volumes, the name server
+//! Stands in for what Kubernetes has besides its control plane: six machines in three zones, the name server
 //! and load balancers. Each pod that the scheduler assigns gets a thread of `pod`.
 //!
 //! There is no proxy for services and no network policy. A hosts file that all pods share has their names.
@@ -31,15 +31,6 @@ pub fn start() -> Result<(), XtaskError> {
             json!({"metadata": {"name": name, "labels": labels}, "status": {"capacity": capacity}});
         request("POST", "/api/v1/nodes", &node)?;
     }
-    for index in 0..8 {
-        let name = format!("volume-{index}");
-        let spec = json!({"capacity": {"storage": "100Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/unused"}});
-        request(
-            "POST",
-            "/api/v1/persistentvolumes",
-            &json!({"metadata": {"name": name}, "spec": spec}),
-        )?;
-    }
     shell("touch hosts; echo nameserver 127.0.0.1 >resolv.conf; chmod 644 hosts resolv.conf")?;
     spawn("the machines".to_owned(), || {
         let mut deletions = BTreeMap::new();
@@ -47,7 +38,6 @@ pub fn start() -> Result<(), XtaskError> {
             let pods = get("pods")?;
             publish_names(items(&pods["items"]))?;
             run_pods(items(&pods["items"]), &mut deletions);
-            create_load_balancers()?;
             thread::park_timeout(POLL);
         }
     });
@@ -92,22 +82,21 @@ fn publish_names(pods: &[Value]) -> Result<(), XtaskError> {
         .map_err(XtaskError::at(Path::new("hosts")))
 }
 
-/// Helm waits for their addresses.
-fn create_load_balancers() -> Result<(), XtaskError> {
-    for service in items(&get("services?fieldSelector=spec.type=LoadBalancer")?["items"]) {
-        if service["status"]["loadBalancer"]["ingress"].is_null() {
-            let path = in_namespace(&format!(
-                "services/{}/status",
-                text(&service["metadata"]["name"])
-            ));
-            request(
-                "PATCH",
-                &path,
-                &json!({"status": {"loadBalancer": {"ingress": [{"ip": "10.88.0.1"}]}}}),
-            )?;
+/// Gives each load balancer an address from now on, for which Helm waits.
+pub fn start_load_balancers() {
+    spawn("the load balancers".to_owned(), || {
+        loop {
+            for service in items(&get("services?fieldSelector=spec.type=LoadBalancer")?["items"]) {
+                if service["status"]["loadBalancer"]["ingress"].is_null() {
+                    let name = text(&service["metadata"]["name"]);
+                    let path = in_namespace(&format!("services/{name}/status"));
+                    let status = json!({"loadBalancer": {"ingress": [{"ip": "10.88.0.1"}]}});
+                    request("PATCH", &path, &json!({"status": status}))?;
+                }
+            }
+            thread::park_timeout(5 * POLL);
         }
-    }
-    Ok(())
+    });
 }
 
 fn spawn(name: String, work: impl FnOnce() -> Result<(), XtaskError> + Send + 'static) {

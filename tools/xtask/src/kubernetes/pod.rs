@@ -199,7 +199,9 @@ impl Pod {
         let value = match field.split('\'').nth(1) {
             Some(label) => &self.object["metadata"]["labels"][label],
             None if source["resourceFieldRef"]["resource"] == "requests.cpu" => {
-                &self.container()["resources"]["requests"]["cpu"]
+                let cpus = text(&self.container()["resources"]["requests"]["cpu"]);
+                let thousandths = cpus.strip_suffix('m').and_then(|it| it.parse::<u32>().ok());
+                return Ok(thousandths.map_or(cpus.to_owned(), |it| it.div_ceil(1000).to_string()));
             }
             None if source.is_null() => &variable["value"],
             None => field

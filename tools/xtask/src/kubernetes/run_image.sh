@@ -1,5 +1,6 @@
 # Runs a standalone node with each seccomp profile: without root or capabilities, and with a read-only root file system.
-# $PODMAN is the command, $OPTIONS are further options of `run`, and $SECCOMP is chiplog's profile.
+# $PODMAN is the command, $OPTIONS are further options of `run`, and $SECCOMP is chiplog's profile. $CHECK runs in the
+# container after the load.
 
 inside() { $PODMAN exec node bash -euo pipefail -c "$1"; }
 
@@ -8,13 +9,17 @@ for case in "default 1000:0 epoll" "chiplog 12345:12345 io_uring"; do
     seccomp=()
     if [[ $profile == chiplog ]]; then seccomp=(--security-opt "seccomp=$SECCOMP"); fi
     $PODMAN run --detach --replace --name node --network none --user "$user" --cap-drop all --security-opt no-new-privileges \
-        --read-only --read-only-tmpfs=false --ulimit host "${seccomp[@]}" $OPTIONS localhost/chiplog >/dev/null
+        --read-only --read-only-tmpfs=false --ulimit host "${seccomp[@]}" $OPTIONS localhost/chiplog:test >/dev/null
     trap '$PODMAN logs node' EXIT
     inside 'chiplog health ready --wait 300 >/dev/null
         grep -q "^Seccomp:.2" /proc/1/status
         grep -q "^CapEff:.0*$" /proc/1/status
         test ! -w /tmp
-        seq 100000 | kafka-console-producer --bootstrap-server localhost:9092 --topic numbers'
+        seq 100000 | kafka-console-producer --bootstrap-server localhost:9092 --topic numbers
+        # More than the memory that the container may have.
+        seq -f %01000.0f 400000 | kafka-console-producer --bootstrap-server localhost:9092 --topic large \
+            --batch-size 500000 --max-memory-bytes 8000000 --request-timeout-ms 60000'
+    inside "$CHECK"
     $PODMAN stop --time 300 node >/dev/null
     test "$($PODMAN inspect --format '{{.State.ExitCode}}' node)" = 0
     $PODMAN start node >/dev/null
