@@ -5,16 +5,32 @@ use std::thread;
 use std::time::Duration;
 
 use super::control_plane::request;
-use super::shell::{ensure, reach, shell, start};
+use super::shell::{ensure, reach, shell, shell_with, start};
 use crate::architecture::Architecture;
 use crate::machines::guest::{Guest, Kernel};
 use crate::step::{XtaskError, timed, workspace_root};
 
-/// The image of a pod's first container only has to wait.
-const EXPORT: &str = r#"
+/// A guest would take minutes to unpack the image, so it gets the runtime's directory as a file system.
+const STORE_OF_PODMAN: &str = r#"
+    $PODMAN save localhost/chiplog:test | $PODMAN --root "$PWD/store" --runroot /run/store --tmpdir /run/store load
+    rm -r store/libpod
+    mkfs.ext4 -q -d store store.ext4 3G
+    umount --quiet store/overlay || true
+    rm -r store"#;
+
+/// The same with the guest's own containerd, in the directory `$1`. The image of a pod's first container only has to wait.
+const STORE_OF_CONTAINERD: &str = r#"
     printf 'FROM localhost/chiplog:test\nCMD ["sleep", "infinity"]\n' >Pausefile
     $PODMAN build --pull-never --isolation chroot --network host --tag localhost/pause --file Pausefile .
-    $PODMAN save --multi-image-archive --output images.tar localhost/chiplog:test localhost/pause"#;
+    printf 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]\n' >containerd.toml
+    "$1/usr/bin/containerd" --config containerd.toml --root "$PWD/store" >containerd.log 2>&1 &
+    until grep -q 'successfully booted' containerd.log; do kill -0 $!; sleep 1; done
+    $PODMAN save --multi-image-archive localhost/chiplog:test localhost/pause |
+        "$1/usr/bin/ctr" --namespace k8s.io images import -
+    kill $!
+    wait
+    mkfs.ext4 -q -d store store.ext4 2G
+    rm -r store"#;
 
 const WITH_LIMITS: &str = r#"
     export PODMAN='podman --runtime crun --cgroup-manager cgroupfs --events-backend none' SECCOMP=$PWD/seccomp.json
@@ -23,7 +39,9 @@ const WITH_LIMITS: &str = r#"
         test "$(cat memory.max cpu.max pids.max | xargs)" = "268435456 100000 100000 64"
         grep -qx "oom_kill 0" memory.events'
     uname -srm
-    $PODMAN load --quiet --input images.tar
+    modprobe -a loop overlay
+    mkdir -p /var/lib/containers/storage
+    mount -o loop store.ext4 /var/lib/containers/storage
     bash -euo pipefail run_image.sh"#;
 
 /// The guest's pods are behind its own address.
@@ -44,7 +62,7 @@ pub fn run_with_limits() -> Result<(), XtaskError> {
         "run the image with limits",
         "cargo xtask kubernetes limits",
         || {
-            shell(EXPORT)?;
+            shell(STORE_OF_PODMAN)?;
             let mut guest = guest();
             guest
                 .files
@@ -59,8 +77,9 @@ pub fn run_with_limits() -> Result<(), XtaskError> {
 
 /// Calls `work` while the guest is the only machine of the running control plane.
 pub fn with_kubelet(work: impl FnOnce() -> Result<(), XtaskError>) -> Result<(), XtaskError> {
-    shell(EXPORT)?;
     let mut guest = guest();
+    let (_, root) = guest.fetch()?;
+    shell_with(STORE_OF_CONTAINERD, &[&root.to_string_lossy()])?;
     guest.tap = Some("guest");
     guest
         .files
@@ -97,10 +116,12 @@ fn guest() -> Guest {
         "containernetworking-plugins",
     ];
     Guest {
+        // With two, qemu 7.2 has hung when the first pods started.
+        cpus: 1,
         memory_mib: 4096,
         packages: packages.map(String::from).into(),
         files: vec![
-            "images.tar".into(),
+            "store.ext4".into(),
             workspace_root().join("tools/deploy/seccomp.json"),
         ],
         time_max: Duration::from_hours(2),

@@ -1,10 +1,11 @@
 # Makes the guest a machine of the cluster, until the task connects to its port 1.
-modprobe -a virtio_net overlay veth
+modprobe -a virtio_net overlay veth loop
 ip address add 10.88.0.2/16 dev eth0
 ip link set eth0 up
 ip route add default via 10.88.0.1
 mount --make-rshared /
-mkdir -p /etc/cni/net.d /etc/containerd /var/lib/kubelet/seccomp
+mkdir -p /etc/cni/net.d /etc/containerd /var/lib/containerd /var/lib/kubelet/seccomp
+mount -o loop store.ext4 /var/lib/containerd
 cp seccomp.json /var/lib/kubelet/seccomp/
 for index in 0 1 2 3 4 5 6 7; do mkdir -p "/volumes/volume-$index"; done
 
@@ -34,7 +35,7 @@ EOF
 uname -srm
 containerd --version
 containerd >containerd.log 2>&1 &
-ctr --connect-timeout 5m --namespace k8s.io images import images.tar
+timeout 300 sh -c 'until ctr version >/dev/null 2>&1; do sleep 1; done'
 kubelet --config kubelet.yaml --kubeconfig kubeconfig --node-ip 10.88.0.2 --node-labels topology.kubernetes.io/zone=a >kubelet.log 2>&1 &
 busybox nc -l -p 1
 grep ^E kubelet.log | tail -n 20 | cut -c -300

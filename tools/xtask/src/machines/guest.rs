@@ -112,6 +112,8 @@ impl Guest {
     pub fn run(&self, script: &str) -> Result<GuestOutput, XtaskError> {
         let (kernel, root) = self.fetch()?;
         let directory = cache_directory().join(format!("guest-{}", std::process::id()));
+        // In a PID namespace, an interrupted run had the same id.
+        let _ = fs::remove_dir_all(&directory);
         fs::create_dir_all(&directory).map_err(XtaskError::at(&directory))?;
         let output = self
             .assemble(&directory, &kernel, &root, script)
@@ -240,9 +242,10 @@ impl Guest {
     }
 
     fn qemu_command(&self) -> Command {
-        // Five levels of page tables, and the pointer authentication of later Arm cores, are slow to emulate.
+        // Later processors have AVX or pointer authentication, which are slow to emulate.
+        // Without RDRAND, the first key would wait for entropy.
         let (machine, cpu, console) = match self.architecture {
-            Architecture::X86_64 => ("q35", "max,la57=off", "ttyS0"),
+            Architecture::X86_64 => ("q35", "Westmere,+rdrand", "ttyS0"),
             Architecture::Aarch64 => ("virt,gic-version=3", "neoverse-n1", "ttyAMA0"),
         };
         let mut command = Command::new("timeout");
