@@ -1,8 +1,8 @@
 //! `cargo xtask kubernetes`: runs the container image under podman, and the Helm chart on a real API server.
 //!
 //! `image` builds the image and runs it alone. `control_plane` starts Kubernetes' servers, `machines` and `pod` stand in for
-//! its kubelets, and `chart` does what an operator would, while `client` writes records. `guests` has what needs
-//! control groups, including a real kubelet.
+//! its kubelets, and `chart` does what an operator would, while `client` writes records. `limits` runs the
+//! image in a virtual machine.
 //!
 //! Invariant: the machine's control groups and network stay as they are. The task runs itself again in namespaces of its
 //! own, whose processes and mounts end with it.
@@ -10,11 +10,10 @@
 mod chart;
 mod client;
 mod control_plane;
-mod guests;
 mod image;
+mod limits;
 mod machines;
 mod pod;
-mod runtime;
 mod shell;
 
 use std::path::PathBuf;
@@ -23,7 +22,6 @@ use std::{env, fs};
 
 use crate::step::{CargoProfile, XtaskError, chiplog_command, require, succeed, target_directory};
 use crate::{peers, system_packages};
-use runtime::Runtime;
 
 const USAGE: &str = "\
 usage: cargo xtask kubernetes [PART]
@@ -31,9 +29,8 @@ usage: cargo xtask kubernetes [PART]
   values    an API server accepts what the chart renders, under the Pod Security level `restricted`
   chart     the chart's pods under podman: installed, rolled, evicted and scaled under load
   limits    the image under podman with limits on memory, CPU and processes, in qemu
-  kubelet   the chart as above, but on a kubelet with containerd, in qemu
 Without PART all of them run. They need root. CHIPLOG_COMMAND names a binary; otherwise a release is built.";
-const PARTS: [&str; 5] = ["image", "values", "chart", "limits", "kubelet"];
+const PARTS: [&str; 4] = ["image", "values", "chart", "limits"];
 
 /// Hides the machine's state of podman, and makes its control groups read-only. crun supports no mix of their two versions.
 const OWN_MOUNTS: &str = r#"
@@ -56,11 +53,12 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     }
     install_programs()?;
     image::prepare(&chiplog_command(CargoProfile::Release)?)?;
-    if parts.contains(&"limits") || parts.contains(&"kubelet") {
-        guests::fetch()?;
-    }
     enter("build", &[])?;
-    parts.iter().try_for_each(|part| enter(part, &["--net"]))
+    parts.iter().try_for_each(|part| match *part {
+        // It downloads the guest's packages, and the guest has no network.
+        "limits" => enter(part, &[]),
+        _ => enter(part, &["--net"]),
+    })
 }
 
 fn install_programs() -> Result<(), XtaskError> {
@@ -75,14 +73,8 @@ fn install_programs() -> Result<(), XtaskError> {
     if fetched.exists() || require(&["kube-apiserver", "--version"], "").is_ok() {
         return Ok(());
     }
-    let packages = [
-        "kubernetes-server=1.34",
-        "kubernetes-client=1.34",
-        "kubernetes-node=1.34",
-        "etcd",
-        "coredns",
-    ];
-    let need = "this task needs etcd, coredns and the programs of Kubernetes 1.34";
+    let packages = ["kubernetes-server=1.34", "kubernetes-client=1.34", "etcd"];
+    let need = "this task needs etcd, kubectl and the servers of Kubernetes 1.34";
     peers::fetch_from_conda_forge("kubernetes", &packages, need)
 }
 
@@ -132,9 +124,8 @@ fn run_inside(part: &str) -> Result<(), XtaskError> {
         "build" => image::build(),
         "image" => image::run_with_each_profile(),
         "values" => chart::validate(),
-        "chart" => chart::operate(Runtime::Podman),
-        "limits" => guests::run_with_limits(),
-        "kubelet" => chart::operate(Runtime::Kubelet),
+        "chart" => chart::operate(),
+        "limits" => limits::run(),
         _ => Err(XtaskError::new(USAGE)),
     }
 }

@@ -6,9 +6,9 @@ use serde_json::json;
 
 use super::control_plane::{self, get, in_namespace, items, request, text};
 use super::image::IMAGE;
-use super::runtime::Runtime;
+use super::pod::{execute, log};
 use super::shell::{ensure, reach, refused, shell, shell_with};
-use super::{client, guests, machines};
+use super::{client, machines};
 use crate::step::{XtaskError, timed};
 
 const VALUE_SETS: [&str; 5] = [
@@ -32,9 +32,8 @@ const SECURED: &str = r"tls.secretName=tls,users.secretName=users,racks=true,set
 /// The pods' own names stand for those of their load balancers.
 const EXTERNAL: &str =
     "external.type=LoadBalancer,external.host=chiplog-{id}.chiplog-nodes.shop.svc";
-const SMALL: &str = "resources.requests.cpu=100m,resources.requests.memory=256Mi,resources.limits.cpu=1,resources.limits.memory=512Mi";
 
-type Step = fn(Runtime) -> Result<(), XtaskError>;
+type Step = fn() -> Result<(), XtaskError>;
 
 /// A warning counts as an error, since Pod Security only warns of templates.
 pub fn validate() -> Result<(), XtaskError> {
@@ -58,7 +57,7 @@ pub fn validate() -> Result<(), XtaskError> {
     )
 }
 
-pub fn operate(runtime: Runtime) -> Result<(), XtaskError> {
+pub fn operate() -> Result<(), XtaskError> {
     let steps: [(&str, Step); 9] = [
         ("install", install),
         ("roll", roll),
@@ -70,59 +69,52 @@ pub fn operate(runtime: Runtime) -> Result<(), XtaskError> {
         ("roll back to five brokers", roll_back),
         ("read all records", client::verify),
     ];
-    let run = |repeat_with| {
-        steps
-            .into_iter()
-            .try_for_each(|(title, step)| timed(title, repeat_with, || step(runtime)))
-    };
     control_plane::start_servers()?;
-    machines::start_load_balancers();
-    match runtime {
-        Runtime::Podman => machines::start().and_then(|()| run("cargo xtask kubernetes chart")),
-        Runtime::Kubelet => guests::with_kubelet(|| run("cargo xtask kubernetes kubelet")),
-    }
+    machines::start()?;
+    steps
+        .into_iter()
+        .try_for_each(|(title, step)| timed(title, "cargo xtask kubernetes chart", step))
 }
 
-fn install(runtime: Runtime) -> Result<(), XtaskError> {
-    let (own, zones): (_, &[_]) = match runtime {
-        Runtime::Podman => ("shareMachines=false", &["a", "b", "c"]),
-        Runtime::Kubelet => ("shareMachines=true", &["a"]),
-    };
+fn install() -> Result<(), XtaskError> {
     shell(SECRETS)?;
     let script =
         r#"helm install chiplog "$DEPLOY/helm/chiplog" --wait --timeout 10m --set "image=$1,$2""#;
     shell_with(
         script,
-        &[IMAGE, &format!("{SECURED},{EXTERNAL},{SMALL},{own}")],
+        &[
+            IMAGE,
+            &format!("{SECURED},{EXTERNAL},resources.requests.cpu=1"),
+        ],
     )?;
-    runtime.tool("topics --create --topic orders --partitions 12")?;
-    runtime.tool(
+    tool("topics --create --topic orders --partitions 12")?;
+    tool(
         "acls --add --allow-principal User:shop --producer --consumer --topic orders --group readers",
     )?;
-    let racks = BTreeSet::from_iter(column(runtime, "cluster list-endpoints", 3)?.into_values());
+    let racks = BTreeSet::from_iter(column("cluster list-endpoints", 3)?.into_values());
     ensure(
-        racks.iter().eq(zones),
+        racks.iter().eq(["a", "b", "c"]),
         format!("the voters have the racks {racks:?}"),
     )?;
-    client::start(runtime)
+    client::start()
 }
 
-fn roll(runtime: Runtime) -> Result<(), XtaskError> {
+fn roll() -> Result<(), XtaskError> {
     let before = uids()?;
     upgrade("seccompProfile=seccomp.json")?;
     ensure(uids()?.is_disjoint(&before), "a pod was not replaced")?;
-    let log = runtime.log("chiplog-0")?;
+    let log = log("chiplog-0")?;
     ensure(log.contains("io=io_uring"), log)
 }
 
-fn scale_up(runtime: Runtime) -> Result<(), XtaskError> {
+fn scale_up() -> Result<(), XtaskError> {
     let before = uids()?;
     upgrade("replicas=5")?;
     ensure(uids()?.is_superset(&before), "scaling has restarted a pod")?;
-    reach(|| have_replicas(runtime, 5))
+    reach(|| have_replicas(5))
 }
 
-fn evict(runtime: Runtime) -> Result<(), XtaskError> {
+fn evict() -> Result<(), XtaskError> {
     let eviction = |pod: &str| {
         let body =
             json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}});
@@ -136,55 +128,50 @@ fn evict(runtime: Runtime) -> Result<(), XtaskError> {
     reach(|| eviction("chiplog-4"))?;
     refused(eviction("chiplog-3"), "disruption budget")?;
     wait_for_replacement(&before)?;
-    let settings = runtime.tool("configs --describe --broker 4")?;
+    let settings = tool("configs --describe --broker 4")?;
     ensure(
         !settings.contains("cordoned"),
         format!("the eviction has retired the broker: {settings}"),
     )?;
-    have_replicas(runtime, 5)
+    have_replicas(5)
 }
 
-fn lose_volume(runtime: Runtime) -> Result<(), XtaskError> {
+fn lose_volume() -> Result<(), XtaskError> {
     let before = uids()?;
     shell("kubectl delete --wait=false pvc/data-chiplog-1 pod/chiplog-1")?;
     wait_for_replacement(&before)?;
-    let log = runtime.log("chiplog-1")?;
+    let log = log("chiplog-1")?;
     ensure(log.contains("formatted a new log directory"), log)?;
     // Its copies are then among those that the client reads at the end.
-    reach(|| runtime.tool("leader-election --election-type preferred --all-topic-partitions"))
-        .map(drop)
+    reach(|| tool("leader-election --election-type preferred --all-topic-partitions")).map(drop)
 }
 
-fn refuse_to_scale_down(runtime: Runtime) -> Result<(), XtaskError> {
+fn refuse_to_scale_down() -> Result<(), XtaskError> {
     let before = uids()?;
-    runtime.tool("topics --create --topic wide --replication-factor 5")?;
+    tool("topics --create --topic wide --replication-factor 5")?;
     refused(upgrade("replicas=3"), "pre-upgrade hooks failed")?;
     ensure(
         uids()? == before,
         "pods were removed although a topic needs them",
     )?;
-    runtime.tool("topics --delete --topic wide").map(drop)
+    tool("topics --delete --topic wide").map(drop)
 }
 
-fn scale_down(runtime: Runtime) -> Result<(), XtaskError> {
+fn scale_down() -> Result<(), XtaskError> {
     upgrade("replicas=3")?;
-    let brokers = column(
-        runtime,
-        "cluster list-endpoints --include-fenced-brokers",
-        4,
-    )?;
+    let brokers = column("cluster list-endpoints --include-fenced-brokers", 4)?;
     ensure(
         brokers.keys().eq(&[0, 1, 2]),
         format!("the registered brokers are {brokers:?}"),
     )?;
-    let lacking = runtime.tool("topics --describe --under-replicated-partitions")?;
+    let lacking = tool("topics --describe --under-replicated-partitions")?;
     ensure(lacking.is_empty(), lacking)
 }
 
 /// Revision 3 is that of [`scale_up`].
-fn roll_back(runtime: Runtime) -> Result<(), XtaskError> {
+fn roll_back() -> Result<(), XtaskError> {
     shell("helm rollback chiplog 3 --wait --timeout 10m")?;
-    reach(|| have_replicas(runtime, 5))
+    reach(|| have_replicas(5))
 }
 
 fn upgrade(values: &str) -> Result<String, XtaskError> {
@@ -214,8 +201,8 @@ fn uids() -> Result<BTreeSet<String>, XtaskError> {
         .collect())
 }
 
-fn have_replicas(runtime: Runtime, brokers: usize) -> Result<(), XtaskError> {
-    let replicas = column(runtime, "cluster", 5)?;
+fn have_replicas(brokers: usize) -> Result<(), XtaskError> {
+    let replicas = column("cluster", 5)?;
     let used = replicas.values().filter(|it| *it != "0").count();
     ensure(
         used == brokers,
@@ -224,16 +211,17 @@ fn have_replicas(runtime: Runtime, brokers: usize) -> Result<(), XtaskError> {
 }
 
 /// A column of a tool's table, by the broker in its first.
-fn column(
-    runtime: Runtime,
-    arguments: &str,
-    index: usize,
-) -> Result<BTreeMap<u32, String>, XtaskError> {
-    let table = runtime.tool(arguments)?;
+fn column(arguments: &str, index: usize) -> Result<BTreeMap<u32, String>, XtaskError> {
+    let table = tool(arguments)?;
     let rows = table
         .lines()
         .map(|it| Vec::from_iter(it.split_whitespace()));
     Ok(rows
         .filter_map(|it| Some((it.first()?.parse().ok()?, (*it.get(index)?).to_owned())))
         .collect())
+}
+
+/// Runs it in the first node's pod.
+fn tool(arguments: &str) -> Result<String, XtaskError> {
+    execute("chiplog-0", &format!("chiplog {arguments}"))
 }

@@ -2,38 +2,37 @@
 
 use std::collections::BTreeSet;
 
-use super::runtime::Runtime;
+use super::pod::execute;
 use super::shell::{ensure, reach, refused, shell_with};
 use crate::step::XtaskError;
 
 /// Returns when the first records are acknowledged.
-pub fn start(runtime: Runtime) -> Result<(), XtaskError> {
+pub fn start() -> Result<(), XtaskError> {
     shell_with(
         r#"kubectl apply -f - <<<"$1""#,
         &[include_str!("client.yaml")],
     )?;
-    reach(|| runtime.execute("client", "test -s /out/acknowledged"))?;
+    reach(|| execute("client", "test -s /out/acknowledged"))?;
     refused(
-        runtime.execute("client", "chiplog topics --create --topic other"),
+        execute("client", "chiplog topics --create --topic other"),
         "uthoriz",
     )
 }
 
 /// Stops the writes. They must all have succeeded, and each record must be read once.
-pub fn verify(runtime: Runtime) -> Result<(), XtaskError> {
-    reach(|| runtime.execute("client", "touch /out/stop; test -e /out/stopped"))?;
-    let acknowledged = runtime.execute("client", "cat /out/acknowledged")?;
+pub fn verify() -> Result<(), XtaskError> {
+    reach(|| execute("client", "touch /out/stop; test -e /out/stopped"))?;
+    let acknowledged = execute("client", "cat /out/acknowledged")?;
     let consume = "chiplog console-consumer --topic orders --group readers --from-beginning --timeout-ms 30000 \
                    --property print.key=true --property print.value=false";
-    let read = runtime.execute("client", consume)?;
+    let read = execute("client", consume)?;
     let distinct = BTreeSet::from_iter(read.lines());
     let lost = acknowledged
         .lines()
         .filter(|it| !distinct.contains(it))
         .count();
     let repeated = read.lines().count() - distinct.len();
-    let failed = runtime
-        .execute("client", "touch /out/failed; cat /out/failed")?
+    let failed = execute("client", "touch /out/failed; cat /out/failed")?
         .lines()
         .count();
     let result = format!(

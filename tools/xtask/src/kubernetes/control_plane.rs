@@ -13,19 +13,19 @@ const PREPARE: &str = r#"
     ip link set pods up
     openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=api -addext subjectAltName=IP:10.88.0.1 -keyout api.key -out api.crt
     echo 'token-of-tests,admin,admin,system:masters' >tokens
-    kubectl config set-cluster tests --server https://10.88.0.1:6443 --certificate-authority api.crt --embed-certs
+    kubectl config set-cluster tests --server https://10.88.0.1:6443 --certificate-authority api.crt
     kubectl config set-credentials admin --token token-of-tests
     kubectl config set-context tests --cluster tests --user admin --namespace shop
     kubectl config use-context tests"#;
 
 /// Kubernetes 1.35 has PodTopologyLabels by default. Without kubelets, no machine would lose the taint that it starts with.
-const API_SERVER: &str = "exec kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 10.88.0.1 --kubelet-preferred-address-types InternalIP \
+const API_SERVER: &str = "exec kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 10.88.0.1 \
     --advertise-address 10.88.0.1 --service-cluster-ip-range 10.96.0.0/16 --tls-cert-file api.crt --tls-private-key-file api.key \
     --token-auth-file tokens --authorization-mode RBAC --service-account-issuer tests --service-account-key-file api.key \
     --service-account-signing-key-file api.key --feature-gates PodTopologyLabelsAdmission=true \
     --enable-admission-plugins PodTopologyLabels --disable-admission-plugins TaintNodesByCondition";
 const CONTROLLERS: &str = "exec kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 \
-    --controllers statefulset,job,endpointslice,disruption,garbagecollector,serviceaccount,persistentvolume-binder,pvc-protection";
+    --controllers statefulset,job,disruption,garbagecollector,serviceaccount,persistentvolume-binder,pvc-protection";
 const SCHEDULER: &str =
     "exec kube-scheduler --kubeconfig kubeconfig --leader-elect=false --secure-port 0";
 

@@ -8,7 +8,7 @@ use super::directory;
 use super::shell::{shell, shell_with};
 use crate::step::{XtaskError, timed};
 
-/// The name of the built image. With the tag `latest` a kubelet would pull it.
+/// The name of the built image.
 pub const IMAGE: &str = "localhost/chiplog:test";
 
 const CONTEXT: &str = r#"

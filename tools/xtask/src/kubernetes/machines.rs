@@ -32,6 +32,7 @@ pub fn start() -> Result<(), XtaskError> {
         request("POST", "/api/v1/nodes", &node)?;
     }
     shell("touch hosts; echo nameserver 127.0.0.1 >resolv.conf; chmod 644 hosts resolv.conf")?;
+    start_load_balancers();
     spawn("the machines".to_owned(), || {
         let mut deletions = BTreeMap::new();
         loop {
@@ -83,7 +84,7 @@ fn publish_names(pods: &[Value]) -> Result<(), XtaskError> {
 }
 
 /// Gives each load balancer an address from now on, for which Helm waits.
-pub fn start_load_balancers() {
+fn start_load_balancers() {
     spawn("the load balancers".to_owned(), || {
         loop {
             for service in items(&get("services?fieldSelector=spec.type=LoadBalancer")?["items"]) {

@@ -29,6 +29,19 @@ pub struct Pod {
     pub is_deleted: Arc<AtomicBool>,
 }
 
+/// Runs a script in a pod's container.
+pub fn execute(pod: &str, script: &str) -> Result<String, XtaskError> {
+    shell_with(
+        r#"$PODMAN exec "$1" bash -euo pipefail -c "$2""#,
+        &[pod, script],
+    )
+}
+
+/// The output of a pod's present container.
+pub fn log(pod: &str) -> Result<String, XtaskError> {
+    shell(&format!("$PODMAN logs {pod} 2>&1"))
+}
+
 impl Pod {
     /// Returns when the pod is deleted.
     pub fn run(&self) -> Result<(), XtaskError> {

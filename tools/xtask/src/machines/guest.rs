@@ -1,7 +1,7 @@
 //! Runs a shell script as root in a virtual machine with one of Debian 12's kernels.
 //!
 //! qemu emulates the processor, so it needs no KVM and runs either architecture. A guest has no network but
-//! its loopback interface and `tap`. Its root file system is a new ext4 image, which is deleted afterwards.
+//! its loopback interface. Its root file system is a new ext4 image, which is deleted afterwards.
 //! `assemble.sh` builds that image and the initramfs, and `init.sh` is the guest's first process.
 
 use std::io::{BufRead, BufReader};
@@ -76,8 +76,6 @@ pub struct Guest {
     pub packages: Vec<String>,
     /// Files and directories that are copied into `/root`, where the script starts.
     pub files: Vec<PathBuf>,
-    /// A tap device of the caller's network, to which the guest gets an interface. It must load `virtio_net`.
-    pub tap: Option<&'static str>,
     /// The limit from the start of qemu to the end of the script.
     pub time_max: Duration,
 }
@@ -99,7 +97,6 @@ impl Guest {
             memory_mib: 2048,
             packages: Vec::new(),
             files: Vec::new(),
-            tap: None,
             time_max: Duration::from_mins(30),
         }
     }
@@ -110,20 +107,6 @@ impl Guest {
     /// # Errors
     /// If the guest cannot be set up, if its kernel panics, or if `time_max` passes.
     pub fn run(&self, script: &str) -> Result<GuestOutput, XtaskError> {
-        let (kernel, root) = self.fetch()?;
-        let directory = cache_directory().join(format!("guest-{}", std::process::id()));
-        // In a PID namespace, an interrupted run had the same id.
-        let _ = fs::remove_dir_all(&directory);
-        fs::create_dir_all(&directory).map_err(XtaskError::at(&directory))?;
-        let output = self
-            .assemble(&directory, &kernel, &root, script)
-            .and_then(|()| self.boot(&directory));
-        fs::remove_dir_all(&directory).map_err(XtaskError::at(&directory))?;
-        output
-    }
-
-    /// Downloads what is missing. Returns the directories of the kernel and of the root file system.
-    pub fn fetch(&self) -> Result<(PathBuf, PathBuf), XtaskError> {
         let kernel_package = self.kernel.package(self.architecture)?;
         self.install_tools()?;
         let kernel = self.debian_tree("extract", &[&kernel_package])?;
@@ -136,7 +119,13 @@ impl Guest {
                 self.debian_tree("minbase", &packages)?
             }
         };
-        Ok((kernel, root))
+        let directory = cache_directory().join(format!("guest-{}", std::process::id()));
+        fs::create_dir_all(&directory).map_err(XtaskError::at(&directory))?;
+        let output = self
+            .assemble(&directory, &kernel, &root, script)
+            .and_then(|()| self.boot(&directory));
+        fs::remove_dir_all(&directory).map_err(XtaskError::at(&directory))?;
+        output
     }
 
     fn install_tools(&self) -> Result<(), XtaskError> {
@@ -242,10 +231,9 @@ impl Guest {
     }
 
     fn qemu_command(&self) -> Command {
-        // Later processors have AVX or pointer authentication, which are slow to emulate.
-        // Without RDRAND, the first key would wait for entropy.
+        // Five levels of page tables, and the pointer authentication of later Arm cores, are slow to emulate.
         let (machine, cpu, console) = match self.architecture {
-            Architecture::X86_64 => ("q35", "Westmere,+rdrand", "ttyS0"),
+            Architecture::X86_64 => ("q35", "max,la57=off", "ttyS0"),
             Architecture::Aarch64 => ("virt,gic-version=3", "neoverse-n1", "ttyAMA0"),
         };
         let mut command = Command::new("timeout");
@@ -262,15 +250,6 @@ impl Guest {
             .args(["-kernel", "kernel", "-initrd", "initramfs", "-append"])
             // An oops ends the guest, so that no script passes after one.
             .arg(format!("console={console} quiet oops=panic panic=-1"));
-        if let Some(tap) = self.tap {
-            let backend = format!("tap,id=tap,ifname={tap},script=no,downscript=no");
-            command.args([
-                "-netdev",
-                &backend,
-                "-device",
-                "virtio-net-pci,netdev=tap,romfile=",
-            ]);
-        }
         command
     }
 }
