@@ -45,7 +45,7 @@ usage: cargo xtask <chore>
                  check what clients of three brokers observe during random faults; --help for more
   machines [--kernel NAME] [--architecture NAME]
                  the crash tests and a load with three nodes on other kernels and on aarch64, in qemu; --help for more
-  package [--output DIRECTORY]
+  package [--architecture NAME] [--output DIRECTORY]
                  a static binary, a Debian package and the context for a container image; --help for more
   console [--write]
                  format, lints and types of the console's scripts (needs Node.js and npm); --write

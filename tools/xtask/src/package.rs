@@ -5,22 +5,24 @@
 //!
 //! The package and the image have a dynamic binary, since a static one cannot load the Kerberos library.
 
-mod binaries;
+pub mod binaries;
 mod debian;
 mod file_tree;
 mod licences;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
+use crate::architecture::Architecture;
 use crate::step::{XtaskError, require, target_directory, workspace_root};
 use binaries::Linking;
 use file_tree::PackageStagingDirectory;
 
 const USAGE: &str = "\
 usage: cargo xtask package [options]
-  --output DIRECTORY   where the results go; target/package by default
+  --architecture NAME  x86_64 or aarch64; that of this machine, or of --binary, by default
+  --output DIRECTORY   where the results go; target/package by default, or target/package-NAME
+                       for the other architecture
   --revision N         the Debian revision, as in 0.1.0-N; 1 by default
   --profile NAME       Cargo's profile; dist by default
   --binary FILE        package this build of chiplog, and build nothing";
@@ -29,6 +31,7 @@ usage: cargo xtask package [options]
 const GLIBC_OF_IMAGE: (u32, u32) = (2, 36);
 
 struct ReleasePackagingOptions {
+    architecture: Architecture,
     output: PathBuf,
     revision: u32,
     profile: String,
@@ -38,6 +41,8 @@ struct ReleasePackagingOptions {
 /// Builds all three, and prints their paths.
 pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     let options = ReleasePackagingOptions::parse(arguments)?;
+    let (architecture, profile) = (options.architecture, &options.profile);
+    architecture.install_cross_compiler()?;
     require(
         &["strip", "--version"],
         "strip is not installed: apt install binutils",
@@ -47,8 +52,8 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     let packaged = match &options.binary {
         Some(given) => binaries::strip(given, &alone).map(|()| alone.clone())?,
         None => {
-            binaries::strip(&binaries::build_static(&options.profile)?, &alone)?;
-            binaries::strip(&binaries::build_dynamic(&options.profile)?, &packaged)?;
+            binaries::strip(&binaries::build_static(architecture, profile)?, &alone)?;
+            binaries::strip(&binaries::build_dynamic(architecture, profile)?, &packaged)?;
             packaged
         }
     };
@@ -72,11 +77,12 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
         }
         Linking::Dynamic(..) | Linking::Static => &packaged,
     };
-    let copyright = licences::copyright_text()?;
+    let copyright = licences::copyright_text(architecture)?;
     let context = container_context(&options.output, of_image, &copyright)?;
     println!("{}: the context for `docker build`", context.display());
 
     let contents = debian::DebianPackageBuildInputs {
+        architecture,
         binary: &packaged,
         linking,
         copyright: &copyright,
@@ -90,26 +96,35 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
 
 impl ReleasePackagingOptions {
     fn parse(arguments: &[&str]) -> Result<ReleasePackagingOptions, XtaskError> {
-        let mut options = ReleasePackagingOptions {
-            output: target_directory().join("package"),
-            revision: 1,
-            profile: "dist".to_owned(),
-            binary: None,
-        };
+        let (mut architecture, mut output, mut binary) = (None, None, None);
+        let (mut revision, mut profile) = (1, "dist");
         let absolute = |path| std::path::absolute(path).map_err(XtaskError::at(Path::new(path)));
         for option in arguments.chunks(2) {
             match *option {
-                ["--output", path] => options.output = absolute(path)?,
-                ["--binary", path] => options.binary = Some(absolute(path)?),
-                ["--profile", name] => options.profile = name.to_owned(),
+                ["--architecture", name] => architecture = Some(Architecture::parse(name)?),
+                ["--output", path] => output = Some(absolute(path)?),
+                ["--binary", path] => binary = Some(absolute(path)?),
+                ["--profile", name] => profile = name,
                 ["--revision", number] => {
                     let invalid = |_| XtaskError::new("--revision needs a whole number");
-                    options.revision = number.parse().map_err(invalid)?;
+                    revision = number.parse().map_err(invalid)?;
                 }
                 _ => return Err(XtaskError::new(USAGE)),
             }
         }
-        Ok(options)
+        let architecture = Architecture::of_programs(&binary, architecture)?;
+        let architecture = architecture.unwrap_or(Architecture::HOST);
+        let directory = match architecture == Architecture::HOST {
+            true => "package".to_owned(),
+            false => format!("package-{architecture}"),
+        };
+        Ok(ReleasePackagingOptions {
+            architecture,
+            output: output.unwrap_or_else(|| target_directory().join(directory)),
+            revision,
+            profile: profile.to_owned(),
+            binary,
+        })
     }
 }
 
@@ -128,19 +143,4 @@ fn report(file: &Path, remark: &str) -> Result<(), XtaskError> {
     let bytes = fs::metadata(file).map_err(XtaskError::at(file))?.len();
     println!("{}: {:.1} MB, {remark}", file.display(), bytes as f64 / 1e6);
     Ok(())
-}
-
-/// Runs `command`, and returns its standard output.
-fn output_of(command: &mut Command) -> Result<String, XtaskError> {
-    let program = command.get_program().to_string_lossy().into_owned();
-    let ended = command.stderr(Stdio::inherit()).output();
-    let ended =
-        ended.map_err(|error| XtaskError::new(format!("cannot start {program}: {error}")))?;
-    match ended.status.success() {
-        true => Ok(String::from_utf8_lossy(&ended.stdout).into_owned()),
-        false => Err(XtaskError::new(format!(
-            "{program} ended with {}",
-            ended.status
-        ))),
-    }
 }

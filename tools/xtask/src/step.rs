@@ -2,11 +2,14 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Instant;
 
 /// The variable with the number of tests that a test program runs at once.
 pub const TEST_THREADS: &str = "RUST_TEST_THREADS";
+
+/// Cargo's option for messages in JSON on standard output, and the usual ones on standard error.
+pub const JSON_MESSAGES: &str = "--message-format=json-render-diagnostics";
 
 /// The reason why a task failed, as a message for its user.
 #[derive(Debug)]
@@ -96,6 +99,30 @@ pub fn succeed(command: &mut Command) -> Result<(), XtaskError> {
     } else {
         Err(XtaskError(format!("{program} ended with {status}")))
     }
+}
+
+/// Runs `command`, and returns its standard output.
+pub fn output_of(command: &mut Command) -> Result<String, XtaskError> {
+    let program = command.get_program().to_string_lossy().into_owned();
+    let ended = command.stderr(Stdio::inherit()).output();
+    let ended =
+        ended.map_err(|error| XtaskError::new(format!("cannot start {program}: {error}")))?;
+    match ended.status.success() {
+        true => Ok(String::from_utf8_lossy(&ended.stdout).into_owned()),
+        false => Err(XtaskError::new(format!(
+            "{program} ended with {}",
+            ended.status
+        ))),
+    }
+}
+
+/// Runs a build with [`JSON_MESSAGES`], and returns the executables that it has built or found to be current.
+pub fn built_executables(cargo: &mut Command) -> Result<Vec<PathBuf>, XtaskError> {
+    let executable = |line: &str| {
+        let message: serde_json::Value = serde_json::from_str(line).ok()?;
+        Some(PathBuf::from(message["executable"].as_str()?))
+    };
+    Ok(output_of(cargo)?.lines().filter_map(executable).collect())
 }
 
 /// Lets twice as many tests as cores run at once, since most of them wait for servers.

@@ -3,10 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::Value;
-
-use super::output_of;
-use crate::step::{XtaskError, cargo_command, timed};
+use crate::architecture::Architecture;
+use crate::step::{JSON_MESSAGES, XtaskError, built_executables, cargo_command, output_of, timed};
 
 /// Older versions resolve names only by modules that they load at run time.
 const GLIBC_MIN: (u32, u32) = (2, 34);
@@ -21,22 +19,28 @@ pub enum Linking {
 }
 
 /// Returns the path of the binary, which has its symbols. The next build replaces it.
-pub fn build_static(profile: &str) -> Result<PathBuf, XtaskError> {
+pub fn build_static(architecture: Architecture, profile: &str) -> Result<PathBuf, XtaskError> {
     check_glibc()?;
     // Only the last crate gets the option: build scripts and macros cannot be static.
     build(
         "static binary",
+        architecture,
         profile,
         &["--", "-Ctarget-feature=+crt-static"],
     )
 }
 
 /// Like [`build_static`].
-pub fn build_dynamic(profile: &str) -> Result<PathBuf, XtaskError> {
-    build("dynamic binary", profile, &[])
+pub fn build_dynamic(architecture: Architecture, profile: &str) -> Result<PathBuf, XtaskError> {
+    build("dynamic binary", architecture, profile, &[])
 }
 
-fn build(title: &str, profile: &str, linking: &[&str]) -> Result<PathBuf, XtaskError> {
+fn build(
+    title: &str,
+    architecture: Architecture,
+    profile: &str,
+    linking: &[&str],
+) -> Result<PathBuf, XtaskError> {
     let profile = format!("--profile={profile}");
     let selection = [
         "rustc",
@@ -45,25 +49,20 @@ fn build(title: &str, profile: &str, linking: &[&str]) -> Result<PathBuf, XtaskE
         "--bin=chiplog",
         &profile,
     ];
-    let line = format!("cargo {} {}", selection.join(" "), linking.join(" "));
+    let mut command = cargo_command();
+    architecture.select_for(command.args(selection))?;
+    let selected = Vec::from_iter(command.get_args().map(|it| it.to_string_lossy()));
+    let line = format!("cargo {} {}", selected.join(" "), linking.join(" "));
     timed(title, &line, || {
-        let mut command = cargo_command();
-        command
-            .args(selection)
-            .arg("--message-format=json-render-diagnostics");
-        let messages = output_of(command.args(linking))?;
-        let executable = |line: &str| {
-            let message: Value = serde_json::from_str(line).ok()?;
-            Some(PathBuf::from(message["executable"].as_str()?))
-        };
-        let found = messages.lines().rev().find_map(executable);
+        let found = built_executables(command.arg(JSON_MESSAGES).args(linking))?.pop();
         found.ok_or_else(|| XtaskError::new("cargo has named no executable"))
     })
 }
 
 /// Writes a copy of `from` without symbols.
 pub fn strip(from: &Path, to: &Path) -> Result<(), XtaskError> {
-    output_of(Command::new("strip").arg("-o").args([to, from])).map(drop)
+    let strip = Architecture::of_program(from)?.tool("strip");
+    output_of(Command::new(strip).arg("-o").args([to, from])).map(drop)
 }
 
 /// What the binary needs to start.

@@ -6,8 +6,8 @@ use std::process::Command;
 
 use super::binaries::Linking;
 use super::file_tree::{PackageStagingDirectory, files_in, set_mode};
-use super::output_of;
-use crate::step::{XtaskError, require, workspace_root};
+use crate::architecture::Architecture;
+use crate::step::{XtaskError, output_of, require, workspace_root};
 
 /// Files of `tools/deploy/` with their place in the package. Those below `etc/` are conffiles.
 const FILES: [(&str, &str); 6] = [
@@ -42,11 +42,18 @@ log server that speaks Apache Kafka's protocol
 
 /// What differs between two packages of the same source.
 pub struct DebianPackageBuildInputs<'c> {
+    pub architecture: Architecture,
     /// The stripped command.
     pub binary: &'c Path,
     pub linking: Linking,
     pub copyright: &'c str,
     pub revision: u32,
+}
+
+impl DebianPackageBuildInputs<'_> {
+    fn command(&self) -> Result<Command, XtaskError> {
+        self.architecture.command(self.binary)
+    }
 }
 
 /// Builds the package in the directory `output`, and returns its path.
@@ -61,10 +68,9 @@ pub fn build(
     let tree = PackageStagingDirectory::create(output.join("debian"), "DEBIAN")?;
     tree.directory("DEBIAN")?;
     add_files(&tree, contents)?;
-    add_man_pages(&tree, contents.binary)?;
+    add_man_pages(&tree, contents)?;
     let version = version(contents)?;
-    let architecture = output_of(Command::new("dpkg").arg("--print-architecture"))?;
-    let architecture = architecture.trim();
+    let architecture = contents.architecture.debian_name();
     let installed_kib = add_file_lists(&tree)?;
     let (libraries, kerberos) = match contents.linking {
         Linking::Static => (String::new(), ""),
@@ -122,15 +128,18 @@ fn add_files(
     let unit = unit.replace("=/usr/local/bin/", "=/usr/bin/");
     tree.write("usr/lib/systemd/system/chiplog.service", unit)?;
     for (shell, to) in COMPLETIONS {
-        let script = output_of(Command::new(contents.binary).args(["completion", shell]))?;
+        let script = output_of(contents.command()?.args(["completion", shell]))?;
         tree.write(to, script)?;
     }
     Ok(())
 }
 
-fn add_man_pages(tree: &PackageStagingDirectory, binary: &Path) -> Result<(), XtaskError> {
+fn add_man_pages(
+    tree: &PackageStagingDirectory,
+    contents: &DebianPackageBuildInputs<'_>,
+) -> Result<(), XtaskError> {
     let directory = tree.directory("usr/share/man/man1")?;
-    output_of(Command::new(binary).arg("man-pages").arg(&directory))?;
+    output_of(contents.command()?.arg("man-pages").arg(&directory))?;
     output_of(Command::new("gzip").arg("-9n").args(files_in(&directory)?))?;
     files_in(&directory)?
         .iter()
@@ -165,7 +174,7 @@ fn add_file_lists(tree: &PackageStagingDirectory) -> Result<u64, XtaskError> {
 
 /// The version of the binary. For dpkg, `1.0~rc1` is before `1.0`.
 fn version(contents: &DebianPackageBuildInputs<'_>) -> Result<String, XtaskError> {
-    let line = output_of(Command::new(contents.binary).arg("--version"))?;
+    let line = output_of(contents.command()?.arg("--version"))?;
     let not_chiplog = || XtaskError::new(format!("{} is not chiplog", contents.binary.display()));
     let version = line
         .trim()

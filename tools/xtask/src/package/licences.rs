@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::file_tree::files_in;
-use super::output_of;
-use crate::step::{XtaskError, cargo_command, workspace_root};
+use crate::architecture::Architecture;
+use crate::step::{XtaskError, cargo_command, output_of, workspace_root};
 
 const INTRODUCTION: &str = "\
 chiplog is licensed under the Apache License, Version 2.0, whose text is below.
@@ -28,8 +28,8 @@ Its binary also contains:
 const NOTICE_FILES: [&str; 5] = ["licence", "license", "copying", "copyright", "notice"];
 
 /// Returns the text of the file. A notice that several crates have is in it once.
-pub fn copyright_text() -> Result<String, XtaskError> {
-    let metadata = cargo_metadata()?;
+pub fn copyright_text(architecture: Architecture) -> Result<String, XtaskError> {
+    let metadata = cargo_metadata(architecture)?;
     let linked = linked_packages(&metadata);
     let mut text = format!("{INTRODUCTION}\n");
     let mut notices: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
@@ -61,12 +61,12 @@ pub fn copyright_text() -> Result<String, XtaskError> {
     Ok(text)
 }
 
-fn cargo_metadata() -> Result<Value, XtaskError> {
+fn cargo_metadata(architecture: Architecture) -> Result<Value, XtaskError> {
     let arguments = [
         "metadata",
         "--format-version=1",
         "--locked",
-        "--filter-platform=host-tuple",
+        &format!("--filter-platform={}", architecture.target()),
     ];
     let text = output_of(cargo_command().args(arguments))?;
     serde_json::from_str(&text).map_err(|error| XtaskError::new(format!("cargo metadata: {error}")))
