@@ -29,13 +29,23 @@ pub enum Kernel {
 }
 
 impl Kernel {
+    pub const ALL: [Kernel; 3] = [
+        Kernel::Linux6_1,
+        Kernel::Linux6_12,
+        Kernel::Linux6_12With16KibPages,
+    ];
+
     pub fn parse(name: &str) -> Result<Kernel, XtaskError> {
-        use Kernel::*;
-        let all = [Linux6_1, Linux6_12, Linux6_12With16KibPages];
-        let found = all.into_iter().find(|kernel| kernel.to_string() == name);
+        let found = Kernel::ALL
+            .into_iter()
+            .find(|kernel| kernel.to_string() == name);
         found.ok_or_else(|| {
             XtaskError::new(format!("unknown kernel {name}: use 6.1, 6.12 or 6.12-16k"))
         })
+    }
+
+    pub fn exists_for(self, architecture: Architecture) -> bool {
+        self.package(architecture).is_ok()
     }
 
     /// The cloud flavour lacks only drivers for hardware.
@@ -231,9 +241,10 @@ impl Guest {
     }
 
     fn qemu_command(&self) -> Command {
-        // Five levels of page tables, and the pointer authentication of later Arm cores, are slow to emulate.
+        // Later processors have AVX or pointer authentication, which are slow to emulate.
+        // Without RDRAND, the first key would wait for entropy.
         let (machine, cpu, console) = match self.architecture {
-            Architecture::X86_64 => ("q35", "max,la57=off", "ttyS0"),
+            Architecture::X86_64 => ("q35", "Westmere,+rdrand", "ttyS0"),
             Architecture::Aarch64 => ("virt,gic-version=3", "neoverse-n1", "ttyAMA0"),
         };
         let mut command = Command::new("timeout");
