@@ -46,7 +46,7 @@ usage: cargo xtask <chore>
                  check what clients of three brokers observe during random faults; --help for more
   machines [--kernel NAME] [--architecture NAME]
                  the crash tests and a load with three nodes on other kernels and on aarch64, in qemu; --help for more
-  package [--output DIRECTORY]
+  package [--architecture NAME] [--output DIRECTORY]
                  a static binary, a Debian package and the context for a container image; --help for more
   kubernetes [PART]
                  the image under podman, and the Helm chart on an API server; needs root; --help for more
