@@ -15,9 +15,9 @@ const STORE: &str = r#"
 
 const WITH_LIMITS: &str = r#"
     export PODMAN='podman --runtime crun --cgroup-manager cgroupfs --events-backend none' SECCOMP=$PWD/seccomp.json
-    export OPTIONS='--memory 256m --cpus 1 --pids-limit 64'
+    export OPTIONS='--memory 128m --cpus 1 --pids-limit 64'
     export CHECK='cd /sys/fs/cgroup; echo limits: $(cat memory.max cpu.max pids.max), $(grep "^max\|^oom_kill " memory.events)
-        test "$(cat memory.max cpu.max pids.max | xargs)" = "268435456 100000 100000 64"
+        test "$(cat memory.max cpu.max pids.max | xargs)" = "134217728 100000 100000 64"
         grep -qx "oom_kill 0" memory.events'
     uname -srm
     modprobe -a loop overlay

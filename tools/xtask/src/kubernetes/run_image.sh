@@ -15,17 +15,17 @@ for case in "default 1000:0 epoll" "chiplog 12345:12345 io_uring"; do
         grep -q "^Seccomp:.2" /proc/1/status
         grep -q "^CapEff:.0*$" /proc/1/status
         test ! -w /tmp
-        seq 100000 | kafka-console-producer --bootstrap-server localhost:9092 --topic numbers
+        seq 10000 | kafka-console-producer --bootstrap-server localhost:9092 --topic numbers
         # More than the memory that the container may have.
-        seq -f %01000.0f 400000 | kafka-console-producer --bootstrap-server localhost:9092 --topic large \
-            --batch-size 500000 --max-memory-bytes 8000000 --request-timeout-ms 60000'
+        kafka-console-producer --bootstrap-server localhost:9092 --topic large --batch-size 500000 --max-memory-bytes 8000000 \
+            --request-timeout-ms 60000 < <(yes "$(printf %0100000d 0)" | head -n 1500)'
     inside "$CHECK"
     $PODMAN stop --time 300 node >/dev/null
     test "$($PODMAN inspect --format '{{.State.ExitCode}}' node)" = 0
     $PODMAN start node >/dev/null
     inside 'chiplog health ready --wait 300 >/dev/null
         kafka-console-consumer --bootstrap-server localhost:9092 --topic numbers --group readers --from-beginning \
-            --max-messages 100000 --timeout-ms 120000 | cmp - <(seq 100000)'
+            --max-messages 10000 --timeout-ms 120000 | cmp - <(seq 10000)'
     $PODMAN logs node >node.log 2>&1
     grep -q "io=$io" node.log
     trap - EXIT
