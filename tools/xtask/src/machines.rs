@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::architecture::Architecture;
 use crate::package::binaries;
-use crate::step::{JSON_MESSAGES, XtaskError, built_executables, cargo_command};
+use crate::step::{JSON_MESSAGES, XtaskError, built_executables, cargo_command, workspace_root};
 use guest::{Guest, Kernel};
 
 const USAGE: &str = "\
@@ -28,10 +28,10 @@ or, for a script of your own, by default on the architecture of this machine:
   --package NAME        a Debian package for the script; can be repeated, and needs root";
 
 /// The test programs of the ring, which run beside its unit tests and the engine's.
-const RING_TESTS: [&str; 6] = [
+/// `mailboxes` would take minutes, and `overlay` needs util-linux.
+const RING_TESTS: [&str; 5] = [
     "killed_connections",
     "limits",
-    "mailboxes",
     "round_trips",
     "signals",
     "tasks",
@@ -167,6 +167,10 @@ impl MachinesOptions {
             let name = program.file_name().unwrap_or_default().to_string_lossy();
             head.push_str(&format!(" /root/{}", quoted(&name)));
         }
+        if let (Part::Tests, Some(program)) = (part, programs.last()) {
+            let directory = ring_directory(program).to_string_lossy().into_owned();
+            head.push_str(&format!("; RING_DIRECTORY={}", quoted(&directory)));
+        }
         for name in SEED_VARIABLES {
             if let Ok(value) = std::env::var(name) {
                 head.push_str(&format!("; export {name}={}", quoted(&value)));
@@ -186,6 +190,14 @@ fn build_tests(architecture: Architecture) -> Result<Vec<PathBuf>, XtaskError> {
         .args(RING_TESTS.map(|name| format!("--test={name}")));
     architecture.select_for(&mut cargo)?;
     built_executables(&mut cargo)
+}
+
+/// The directory of the ring's crate in the clone that `program` is in, or else in this one.
+fn ring_directory(program: &Path) -> PathBuf {
+    let program = std::path::absolute(program).unwrap_or_default();
+    let mut candidates = program.ancestors().map(|clone| clone.join("engine/ring"));
+    let found = candidates.find(|directory| directory.exists());
+    found.unwrap_or_else(|| workspace_root().join("engine/ring"))
 }
 
 /// `text` as one word of the shell.

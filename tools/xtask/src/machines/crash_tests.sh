@@ -3,6 +3,9 @@
 # Those of tests::power_loss would take as long as all of these, which have losses of power too.
 uname -srvm
 export CHIPLOG_IO=io_uring
+# The ring's tests use the directory in which they were built.
+mkdir -p "$RING_DIRECTORY"
+echo '[package]' > "$RING_DIRECTORY/Cargo.toml"
 failed=
 for program; do
     case $program in
