@@ -3,6 +3,7 @@
 //! Each one is in the module of the same name. They never prompt for input, so that they run without a
 //! terminal.
 
+mod architecture;
 mod chaos;
 mod check;
 mod clients;
@@ -13,6 +14,8 @@ mod data;
 mod defects;
 mod fuzz;
 mod gen_messages;
+mod kubernetes;
+mod machines;
 mod package;
 mod peers;
 mod step;
@@ -41,12 +44,16 @@ usage: cargo xtask <chore>
                  with ZooKeeper or one of Kafka's controllers (these need Java and Maven)
   chaos [--seed S] [--minutes M]
                  check what clients of three brokers observe during random faults; --help for more
-  package [--output DIRECTORY]
+  machines [--kernel NAME] [--architecture NAME]
+                 the crash tests and a load with three nodes on other kernels and on aarch64, in qemu; --help for more
+  package [--architecture NAME] [--output DIRECTORY]
                  a static binary, a Debian package and the context for a container image; --help for more
+  kubernetes [PART]
+                 the image under podman, and the Helm chart on an API server; needs root; --help for more
   console [--write]
                  format, lints and types of the console's scripts (needs Node.js and npm); --write
                  formats them, and renews the vendored files
-  peers          bring Apache Kafka's jars and SeaweedFS into target/peers (needs Java, Maven, micromamba)
+  peers          bring Apache Kafka's jars, SeaweedFS and Helm into target/peers (needs Java, Maven, micromamba)
   data           bring the real data set of the tests into target/data (needs Python and pip)
   gen-messages [--check] [--jars DIRECTORY]
                  write protocol/src/messages from the schemas of Kafka's jars; --check compares
@@ -77,10 +84,14 @@ fn run(arguments: &[String]) -> Result<(), XtaskError> {
         ["clients", arguments @ ..] => clients::run(arguments),
         ["cluster", arguments @ ..] => cluster::run(arguments),
         ["chaos", arguments @ ..] => chaos::run(arguments),
+        ["machines", arguments @ ..] => machines::run(arguments),
         ["package", arguments @ ..] => package::run(arguments),
+        ["kubernetes", arguments @ ..] => kubernetes::run(arguments),
         ["console"] => console::run(LintMode::Check),
         ["console", "--write"] => console::run(LintMode::Write),
-        ["peers"] => peers::run().and_then(|()| peers::install_seaweedfs()),
+        ["peers"] => peers::run()
+            .and_then(|()| peers::install_seaweedfs())
+            .and_then(|()| peers::install_helm()),
         ["peers", "kafka-4"] => peers::run(),
         ["data"] => data::run(),
         ["gen-messages"] => gen_messages::run(CodegenMode::Write, None),
