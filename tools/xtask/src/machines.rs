@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use crate::architecture::Architecture;
 use crate::package::binaries;
 use crate::step::{JSON_MESSAGES, XtaskError, built_executables, cargo_command, workspace_root};
-use guest::{Guest, Kernel};
+use guest::{Guest, GuestClock, Kernel};
 
 const USAGE: &str = "\
 usage: cargo xtask machines [options]
@@ -69,6 +69,7 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
         println!("==> {title}");
         let mut guest = Guest::new(kernel, architecture);
         guest.cpus = options.cpus.map_or(1, NonZeroU32::get);
+        guest.time_max = Duration::from_hours(1);
         let script = options.prepare(part, &mut guest)?;
         let begin = Instant::now();
         let failure = match guest.run(&script) {
@@ -146,7 +147,6 @@ impl MachinesOptions {
         let (programs, script) = match part {
             Part::Script => (Vec::new(), self.script.as_str()),
             Part::Tests => {
-                guest.time_max = Duration::from_hours(1);
                 let programs = match self.tests.is_empty() {
                     true => build_tests(guest.architecture)?,
                     false => self.tests.clone(),
@@ -154,6 +154,7 @@ impl MachinesOptions {
                 (programs, include_str!("machines/crash_tests.sh"))
             }
             Part::Load => {
+                guest.clock = GuestClock::Instructions;
                 let program = match &self.binary {
                     Some(given) => given.clone(),
                     None => binaries::build_dynamic(guest.architecture, "release")?,

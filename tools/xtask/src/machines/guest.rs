@@ -74,6 +74,16 @@ impl fmt::Display for Kernel {
     }
 }
 
+/// How time passes in a guest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GuestClock {
+    /// As on this machine.
+    Real,
+    /// An instruction takes a nanosecond, and idle time is skipped. So no timeout expires because the emulation is
+    /// slow or this machine is busy. All CPUs of the guest then share one thread.
+    Instructions,
+}
+
 /// The description of a virtual machine.
 #[derive(Clone, Debug)]
 pub struct Guest {
@@ -81,12 +91,13 @@ pub struct Guest {
     pub architecture: Architecture,
     pub cpus: u32,
     pub memory_mib: u32,
+    pub clock: GuestClock,
     /// Without any, the guest has only BusyBox and the C library. Otherwise it has a minimal Debian 12 with
     /// these packages, whose installation needs root and the architecture of this machine.
     pub packages: Vec<String>,
     /// Files and directories that are copied into `/root`, where the script starts.
     pub files: Vec<PathBuf>,
-    /// The limit from the start of qemu to the end of the script.
+    /// The limit in real time, from the start of qemu to the end of the script.
     pub time_max: Duration,
 }
 
@@ -105,6 +116,7 @@ impl Guest {
             architecture,
             cpus: 2,
             memory_mib: 2048,
+            clock: GuestClock::Real,
             packages: Vec::new(),
             files: Vec::new(),
             time_max: Duration::from_mins(30),
@@ -261,6 +273,9 @@ impl Guest {
             .args(["-kernel", "kernel", "-initrd", "initramfs", "-append"])
             // An oops ends the guest, so that no script passes after one.
             .arg(format!("console={console} quiet oops=panic panic=-1"));
+        if self.clock == GuestClock::Instructions {
+            command.args(["-icount", "shift=0,sleep=off", "-rtc", "clock=vm"]);
+        }
         command
     }
 }

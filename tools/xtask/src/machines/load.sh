@@ -59,7 +59,7 @@ export CHIPLOG_COMMAND_CONFIG=/root/cluster/admin.properties
 for id in 1 2 3; do
     chiplog cluster install "cluster/nodes/localhost_${id}9092.properties" --to $id.properties >> install.log 2>&1 ||
         fail "node $id was not installed"
-    # Emulated nodes need longer timeouts, and the brief heartbeats of the fast fail-over would double their idle load.
+    # The nodes share one slow CPU, and the brief heartbeats of the fast fail-over would double their idle load.
     cat >> $id.properties << END
 chiplog.io=io_uring
 num.shards=2
@@ -72,7 +72,7 @@ initial.broker.registration.timeout.ms=${WAIT_SECONDS}000
 offsets.topic.num.partitions=3
 END
 done
-# Under emulation a login with SCRAM takes seconds.
+# Each login with SCRAM would take seconds to emulate.
 sed -i -e 's/SASL_SSL/SSL/g' -e '/sasl\./d; /scram\./d; /^authorizer\./d; /^super\./d' cluster/admin.properties ./?.properties
 step "three nodes start"
 for id in 1 2 3; do start $id; done
