@@ -5,7 +5,7 @@ use protocol::ids::{BrokerId, PartitionEpoch, PartitionIndex, Uuid};
 use super::measurements::Key;
 use crate::balance::Reason;
 use crate::decision::MetadataRecordsAndResponse;
-use crate::image::{MetadataImage, PartitionImage};
+use crate::image::{DIRECTORY_UNASSIGNED, MetadataImage, PartitionImage};
 use crate::kraft_control::leadership::elect_preferred_leader;
 use crate::reassignments::{ReplicationFactorChange, reassign_one};
 use crate::record::{MetadataRecord, PartitionChangeRecord};
@@ -32,6 +32,8 @@ pub enum Change {
     Start {
         /// The new replicas, or the same in another order.
         replicas: Vec<BrokerId>,
+        /// The directory of each new replica, if that is known.
+        directories: Vec<(BrokerId, Uuid)>,
         /// Why.
         reason: Reason,
         /// What the new replicas have to copy.
@@ -72,7 +74,7 @@ impl Action {
     fn record(&self, image: &MetadataImage) -> Option<MetadataRecord> {
         let topic = image.topic_by_id(self.topic)?;
         let now = (topic.partition(self.index)).filter(|it| it.partition_epoch == self.epoch)?;
-        let reassign = |replicas| {
+        let reassign = |replicas: Option<&[BrokerId]>| {
             let factor = ReplicationFactorChange::Forbidden;
             reassign_one(image, &topic.name, self.index.0, replicas, factor).ok()?
         };
@@ -85,15 +87,49 @@ impl Action {
             })
         };
         match &self.change {
-            Change::Start { replicas, rate, .. } => Some(match reassign(Some(replicas))? {
-                MetadataRecord::PartitionChange(it) if it.adding_replicas.is_some() => {
+            Change::Start {
+                replicas,
+                directories,
+                rate,
+                ..
+            } => Some(match reassign(Some(replicas))? {
+                MetadataRecord::PartitionChange(mut it) if it.adding_replicas.is_some() => {
+                    // The broker creates the log there.
+                    for (id, recorded) in replicas.iter().zip(it.directories.iter_mut().flatten()) {
+                        let planned = directories.iter().find(|it| it.0 == *id);
+                        if let Some(planned) = planned.filter(|_| *recorded == DIRECTORY_UNASSIGNED)
+                        {
+                            *recorded = planned.1;
+                        }
+                    }
                     with_rate(*rate, it)
                 }
                 reordered => reordered,
             }),
             Change::Rate(rate) => Some(with_rate(*rate, PartitionChangeRecord::default())),
-            Change::Cancel(_) => reassign(None),
+            Change::Cancel(_) => Some(match reassign(with_caught_up(now).as_deref())? {
+                MetadataRecord::PartitionChange(it) => with_rate(now.move_rate, it),
+                other => other,
+            }),
             Change::Elect => elect_preferred_leader(image, (topic, self.index, now)),
         }
     }
+}
+
+/// The replicas of a cancelled move, if new ones have caught up. They stay in place of old ones, so that a cancellation
+/// lowers no number of in-sync replicas.
+fn with_caught_up(now: &PartitionImage) -> Option<Vec<BrokerId>> {
+    let (kept, mut dropped): (Vec<&BrokerId>, Vec<_>) =
+        (now.adding.iter()).partition(|it| now.is_candidate(**it));
+    let mut old = Vec::from_iter(now.replicas.iter().filter(|it| !now.adding.contains(it)));
+    old.sort_by_key(|it| {
+        (
+            now.isr.contains(it),
+            now.is_candidate(**it),
+            !now.removing.contains(it),
+        )
+    });
+    dropped.extend(old.iter().take(kept.len()));
+    let replicas = now.replicas.iter().filter(|it| !dropped.contains(it));
+    (!kept.is_empty()).then(|| replicas.copied().collect())
 }

@@ -2,14 +2,14 @@
 //!
 //! The controller takes the means, and not the leaders, since the balancer itself moves those.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
 use super::{MEASURE_INTERVAL, Situation};
 use crate::balance::{self, Cluster, Disk, Move, Replica, Role};
-use crate::image::PartitionImage;
+use crate::image::{MetadataImage, PartitionImage};
 use crate::kraft_control::leadership::partitions;
 
 /// The id of a topic, and an index.
@@ -19,6 +19,10 @@ pub(super) type Key = (Uuid, PartitionIndex);
 pub(super) struct Measurements {
     partitions: BTreeMap<Key, Measured>,
     disks: BTreeMap<BrokerId, Vec<Disk>>,
+    /// The ids of those disks.
+    directories: BTreeMap<BrokerId, Vec<Uuid>>,
+    /// The brokers with a failed directory. They move no logs between the others, and so take none.
+    failing: BTreeSet<BrokerId>,
     updated_at: Option<Instant>,
 }
 
@@ -35,6 +39,7 @@ pub(super) struct Measured {
 pub(super) struct NamedCluster {
     pub cluster: Cluster,
     brokers: Vec<BrokerId>,
+    directories: BTreeMap<BrokerId, Vec<Uuid>>,
     pub partitions: Vec<Key>,
 }
 
@@ -66,6 +71,10 @@ impl Measurements {
                     used_bytes: amount(disk.total_bytes.saturating_sub(disk.usable_bytes)),
                     is_cordoned: cordoned.is_some_and(|it| it.contains(&disk.directory_id)),
                 });
+                self.directories
+                    .entry(id)
+                    .or_default()
+                    .push(disk.directory_id);
                 for log in &disk.logs {
                     let key = (log.topic_id, PartitionIndex(log.partition_index));
                     let measured = self.partitions.entry(key).or_default();
@@ -75,6 +84,9 @@ impl Measurements {
                 }
             }
             self.disks.insert(id, known);
+            if disks.iter().any(|it| it.directory_id.is_zero()) {
+                self.failing.insert(id);
+            }
         }
         let weight_min = MEASURE_INTERVAL.div_duration_f64(situation.settings.wait);
         for (key, measured) in &mut self.partitions {
@@ -91,6 +103,11 @@ impl Measurements {
         self.partitions.get(&key)
     }
 
+    pub fn full_disks(&self) -> usize {
+        let disks = self.disks.values().flatten();
+        disks.filter(|it| it.fill() > balance::disks::FULL).count()
+    }
+
     /// The disk of a replica.
     pub fn disk_of(&self, key: Key, broker: BrokerId) -> Option<Disk> {
         let position = self.of(key)?.log_on(broker)?.0;
@@ -101,12 +118,13 @@ impl Measurements {
     pub fn cluster(&self, situation: Situation<'_>) -> NamedCluster {
         let Situation { image, gone, .. } = situation;
         let hosts = partitions(image).flat_map(|(.., it)| it.replicas.iter().copied());
-        let ids = std::collections::BTreeSet::from_iter(hosts.chain(self.disks.keys().copied()));
+        let ids = BTreeSet::from_iter(hosts.chain(self.disks.keys().copied()));
         let brokers = Vec::from_iter(ids);
         let broker = |id: &BrokerId| balance::Broker {
             rack: image.broker(*id).and_then(|it| it.rack.clone()),
             role: match image.broker(*id) {
                 _ if gone.contains(id) => Role::Leaving,
+                _ if self.failing.contains(id) => Role::Closed,
                 Some(it) if it.is_active() && !it.is_cordoned() => Role::Open,
                 _ => Role::Closed,
             },
@@ -136,6 +154,7 @@ impl Measurements {
                 partitions,
             },
             brokers,
+            directories: self.directories.clone(),
             partitions: keys,
         }
     }
@@ -169,6 +188,20 @@ impl Measured {
 impl NamedCluster {
     pub fn ids(&self, replicas: &[Replica]) -> Vec<BrokerId> {
         replicas.iter().map(|it| self.brokers[it.broker]).collect()
+    }
+
+    /// The directories of those replicas whose disk is known.
+    pub fn directories(&self, replicas: &[Replica]) -> Vec<(BrokerId, Uuid)> {
+        Vec::from_iter(replicas.iter().filter_map(|it| {
+            let (broker, disk) = (self.brokers[it.broker], it.disk?);
+            Some((broker, self.directories[&broker][disk]))
+        }))
+    }
+
+    /// The number of in-sync replicas of a partition that is to move.
+    pub fn in_sync(&self, image: &MetadataImage, planned: &Move) -> Option<usize> {
+        let (topic, index) = self.partitions[planned.partition];
+        Some(image.topic_by_id(topic)?.partition(index)?.isr.len())
     }
 
     /// Whether a move does more than change disks.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use protocol::balancer::Status;
-use protocol::ids::BrokerId;
+use protocol::ids::{BrokerId, Uuid};
 
 use super::Situation;
 use super::actions::{Action, Change};
@@ -35,6 +35,7 @@ struct Planned {
     key: Key,
     from: Vec<BrokerId>,
     to: Vec<BrokerId>,
+    directories: Vec<(BrokerId, Uuid)>,
     reason: Reason,
     /// Its reassignment was seen in the image.
     has_begun: bool,
@@ -57,6 +58,7 @@ impl Moves {
             key: known.partitions[it.partition],
             from: known.ids(&known.cluster.partitions[it.partition].replicas),
             to: known.ids(&it.replicas),
+            directories: known.directories(&it.replicas),
             reason: it.reason,
             has_begun: false,
         }));
@@ -102,19 +104,23 @@ impl Progress<'_> {
     /// Counts a move in progress, which may be that of an earlier controller.
     fn watch(&mut self, key: Key, now: &PartitionImage) {
         let measured = self.measurements.of(key);
-        self.count(measured, &now.adding);
         let rate = measured.map_or(now.move_rate, |it| self.rate_for(it));
-        if let Some(obstacle) = now
-            .adding
-            .iter()
-            .find_map(|it| self.obstacle(key, now, *it))
-        {
+        let mut copying = now.adding.iter().filter(|it| !now.is_candidate(**it));
+        // Without that replica, too few may be in sync for the move to end.
+        let is_lost =
+            |it: &BrokerId| self.situation.gone.contains(it) && !now.removing.contains(it);
+        let has_copied = now.adding.iter().all(|it| now.isr.contains(it));
+        let lost = (has_copied && now.replicas.iter().any(is_lost))
+            .then_some("another of its replicas is gone");
+        if let Some(obstacle) = copying.find_map(|it| self.obstacle(key, now, *it)).or(lost) {
             (self.actions).push(Action::new(key, now, Change::Cancel(obstacle)));
         } else if rate / 4 > now.move_rate / 3 || rate < now.move_rate / 2 {
             self.actions.push(Action::new(key, now, Change::Rate(rate)));
         }
-        // One that waits for a broker holds up no other.
-        if (now.adding.iter()).all(|it| self.situation.image.is_active(*it)) {
+        // One that waits for a leader or for its new broker holds up no other.
+        if now.leader.is_some() && (now.adding.iter()).all(|it| self.situation.image.is_active(*it))
+        {
+            self.count(measured, &now.adding);
             self.reserve(now.leader, &now.adding, now.move_rate);
         }
     }
@@ -162,16 +168,19 @@ impl Progress<'_> {
         };
         self.count(Some(measured), &added);
         let rate = self.rate_for(measured);
-        let has_room = |id: &BrokerId| {
-            let sum = self.rates.get(id).map(|sum| sum.saturating_add(rate));
-            sum.is_none_or(|it| it <= self.situation.settings.rate)
+        let has_room = |id: &BrokerId, copies: usize| {
+            let more = rate.saturating_mul(copies as u64);
+            let sum = self.rates.get(id).map(|sum| sum.saturating_add(more));
+            copies == 0 || sum.is_none_or(|it| it <= self.situation.settings.rate)
         };
-        let has_room = added.is_empty() || added.iter().chain(&now.leader).all(has_room);
+        let has_room = added.iter().all(|it| has_room(it, 1))
+            && now.leader.iter().all(|it| has_room(it, added.len()));
         if has_room && self.starts < STARTS_MAX {
             self.starts += 1;
             self.reserve(now.leader, &added, rate);
             let start = Change::Start {
                 replicas: planned.to.clone(),
+                directories: planned.directories.clone(),
                 reason: planned.reason,
                 bytes: measured.bytes().saturating_mul(added.len() as u64),
                 rate,

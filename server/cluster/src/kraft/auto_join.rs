@@ -1,5 +1,5 @@
-//! Makes a controller that only observes a dynamic quorum one of its voters (`controller.quorum.auto.join.enable`).
-//! Runs on the controller's shard.
+//! Makes a controller that only observes a dynamic quorum one of its voters (`controller.quorum.auto.join.enable`,
+//! `chiplog.quorum.rejoin.enable`). Runs on the controller's shard.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -23,12 +23,25 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the leader may take for a change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// As in Kafka, a node that is removed while it runs joins again.
-pub(super) async fn join_forever(shard: Rc<Shard>) {
+/// If it joins `always`, it does so again after it is removed while it runs, as in Kafka. Otherwise it only replaces a
+/// voter with its id.
+pub(super) async fn join_forever(shard: Rc<Shard>, always: bool) {
     static FAILURES: LineLimit = LineLimit::few();
     let voter = KraftVoterHandle::of(&shard);
-    while let Some(change) = voter.inspect(|raft| raft.change_to_join()).await {
-        if let Some(change) = change {
+    let mut replaced = None;
+    while let Some((change, voters)) = voter
+        .inspect(|raft| (raft.change_to_join(), raft.voters().to_vec()))
+        .await
+    {
+        if let Some(RaftVoterChange::Remove(former)) = change {
+            replaced = Some(former);
+        }
+        replaced.take_if(|former| {
+            voters
+                .iter()
+                .any(|it| it.key.id == former.id && it.key != *former)
+        });
+        if let Some(change) = change.filter(|_| always || replaced.is_some()) {
             match request(&voter.status.node, &change).await {
                 Ok(()) => tracing::info!("joining the quorum: the leader has agreed to {change}"),
                 Err(error) => {
