@@ -166,7 +166,7 @@ impl MachinesOptions {
         let mut head = "set --".to_owned();
         for program in &programs {
             let name = program.file_name().unwrap_or_default().to_string_lossy();
-            head.push_str(&format!(" /root/{}", quoted(&name)));
+            head.push_str(&format!(" \"$HOME\"/{}", quoted(&name)));
         }
         if let (Part::Tests, Some(program)) = (part, programs.last()) {
             let directory = ring_directory(program).to_string_lossy().into_owned();

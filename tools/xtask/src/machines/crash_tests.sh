@@ -9,7 +9,7 @@ echo '[package]' > "$RING_DIRECTORY/Cargo.toml"
 failed=
 for program; do
     case $program in
-        /root/engine*) names="tests::crash:: tests::faults:: tests::journal::random::
+        "$HOME"/engine*) names="tests::crash:: tests::faults:: tests::journal::random::
             tests::journal::direct:: tests::space_ahead:: tests::zeroes_ahead::" ;;
         *) names= ;;
     esac

@@ -1,7 +1,7 @@
 # Runs three nodes of the program $1 with TLS, kills the active controller under load and then all
 # nodes, and requires that every acknowledged record is read. Node N has the port N9092.
 uname -srvm
-[ -e /root/chiplog ] || ln -s "$1" /root/chiplog
+[ -e chiplog ] || ln -s "$1" chiplog
 RATE=50 RECORDS=3000 WAIT_SECONDS=300
 
 step() {
@@ -54,10 +54,10 @@ require_io_uring() {
     [ "$completions" -ge 100 ] || fail "node $1 has not used io_uring"
 }
 
-chiplog cluster init --dir cluster --log-dirs '/root/data{id}' localhost:19092 localhost:29092 localhost:39092 > /dev/null
-export CHIPLOG_COMMAND_CONFIG=/root/cluster/admin.properties
+chiplog cluster init --dir cluster --log-dirs "$PWD/data{id}" localhost:19092 localhost:29092 localhost:39092 > /dev/null
+export CHIPLOG_COMMAND_CONFIG=$PWD/cluster/admin.properties
 for id in 1 2 3; do
-    chiplog cluster install "cluster/nodes/localhost_${id}9092.properties" --to $id.properties >> install.log 2>&1 ||
+    chiplog cluster install --new-cluster "cluster/nodes/localhost_${id}9092.properties" --to $id.properties >> install.log 2>&1 ||
         fail "node $id was not installed"
     # The nodes share one slow CPU, and the brief heartbeats of the fast fail-over would double their idle load.
     cat >> $id.properties << END
