@@ -58,5 +58,5 @@ pub fn read(path: Option<&Path>) -> Result<BenchClientProperties> {
 }
 
 fn is_used(key: &str) -> bool {
-    is_security_key(key) || is_metrics_key(key)
+    key == "bootstrap.servers" || is_security_key(key) || is_metrics_key(key)
 }
