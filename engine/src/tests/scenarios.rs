@@ -760,6 +760,7 @@ fn metadata_files(world: &mut World) -> Result<(), Stop> {
     let point = [(partition("t"), Offset(3))];
     world.step(|world| world.directory().write_high_watermarks(&point))?;
     world.step(|world| world.directory().disk_space())?;
+    world.step(|world| world.directory().device())?;
     assert!(!world.step(|world| world.directory().is_lock_deleted())?);
     let found = world.step(|world| world.directory().high_watermarks())?;
     assert_eq!(found.len(), 1);
