@@ -5,6 +5,7 @@ pub(crate) mod earlier_batches;
 pub(crate) mod entry;
 pub(crate) mod load;
 mod map;
+pub(crate) mod recent;
 pub(crate) mod restored;
 pub(crate) mod snapshot;
 pub(crate) mod table;

@@ -149,6 +149,8 @@ impl Log {
         let mut active = self.reopen(base, now)?;
         add_later_timestamps(&mut active)?;
         self.read_cursors = Arc::default();
+        active.producer_states = std::mem::take(&mut self.segments.active.producer_states);
+        active.producer_states.truncate(target);
         self.segments.active = active;
         Arc::make_mut(&mut self.segments.sealed).truncate(at);
         self.log_end = target;
@@ -277,6 +279,18 @@ impl Log {
             self.producers.clear();
             self.snapshots
                 .remove_where(&self.directory, |at| at > end || at <= start)?;
+            self.snapshots.covered = self.snapshots.offsets.last().copied().unwrap_or(start);
+            return self.snapshots.take(&self.directory, end, &self.producers);
+        }
+        let ActiveSegment {
+            file,
+            producer_states,
+            ..
+        } = &self.segments.active;
+        if let Some(producers) = producer_states.replay(file.shared(), file.end())? {
+            self.producers = producers;
+            self.snapshots
+                .remove_where(&self.directory, |at| at > end)?;
             self.snapshots.covered = self.snapshots.offsets.last().copied().unwrap_or(start);
             return self.snapshots.take(&self.directory, end, &self.producers);
         }

@@ -113,6 +113,9 @@ impl Log {
         }
         self.epochs_dirty &= !epochs_stored;
         self.log_end = in_flight.next_offset;
+        let active = &mut self.segments.active;
+        let end = (self.log_end, active.file.end());
+        (active.producer_states).on_written(end, &self.producers, &self.config);
         self.direct.on_written(in_flight);
         if in_flight.journal == Some(Kind::Synced) {
             self.on_synced_entry(in_flight.first_offset);

@@ -8,6 +8,7 @@ use crate::index::indexing_rule::SegmentIndexer;
 use crate::index::mapped::MappedIndex;
 use crate::index::repair::SegmentReaderForIndexValidation;
 use crate::open::error::LogOpenError;
+use crate::producers::recent::RecentProducerStates;
 use crate::read::recent_batches::RecentBatches;
 use crate::read::tail::Tail;
 use crate::segment::active::{ActiveSegment, SegmentRollAgeState, SegmentSearchStart};
@@ -106,6 +107,7 @@ pub(crate) fn open_active(
         },
         txn_index_bytes,
         tail: Tail::default(),
+        producer_states: RecentProducerStates::new(config),
         recent: RecentBatches::default(),
     };
     let tail = newest.map_or(Position::ZERO, |entry| entry.position);

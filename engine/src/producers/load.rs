@@ -22,6 +22,7 @@ use protocol::batch::control::{EndTransactionMarker, TransactionResult};
 use protocol::batch::{BatchHeader, BatchView};
 use protocol::ids::{Offset, Position};
 use std::io;
+use std::ops::Range;
 use std::os::fd::AsFd;
 use std::path::Path;
 
@@ -182,7 +183,7 @@ impl ProducerStateRebuildParams<'_> {
             }
             let file =
                 disk::open_to_read(&file_name::path(self.directory, base, SegmentFileKind::Log))?;
-            let aborted = replay_segment(&file, end, from, producers)?;
+            let aborted = replay_segment(&file, Position::ZERO..end, from, producers)?;
             if self.rebuild_from.is_some_and(|first| base >= first) {
                 self.replace_txn_index(base, &aborted)?;
             }
@@ -207,14 +208,14 @@ impl ProducerStateRebuildParams<'_> {
     }
 }
 
-/// Replays a segment, and returns the entries for its index of aborted transactions.
+/// Replays a part of a segment, and returns the entries for its index of aborted transactions.
 pub(crate) fn replay_segment(
     file: &impl AsFd,
-    end: Position,
+    positions: Range<Position>,
     from: Offset,
     producers: &mut ProducerStateTable,
 ) -> io::Result<Vec<u8>> {
-    let mut walk = BatchHeaderWalk::new(Position::ZERO, end);
+    let mut walk = BatchHeaderWalk::new(positions.start, positions.end);
     let mut aborted = Vec::new();
     loop {
         // For data batches the header is enough; markers are read in full.

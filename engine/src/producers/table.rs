@@ -42,7 +42,7 @@ pub(crate) struct ProducerStateTable {
     /// Open transactions by their first offset.
     ongoing: BTreeMap<Offset, ProducerId>,
     /// Completed transactions whose marker may be above the high watermark: first to last offset.
-    unreplicated: BTreeMap<Offset, Offset>,
+    pub(super) unreplicated: BTreeMap<Offset, Offset>,
     verifications: TransactionVerifications,
     staged: StagedProducerChanges,
 }

@@ -10,6 +10,7 @@ use crate::index::entry::{
 };
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndex;
+use crate::producers::recent::RecentProducerStates;
 use crate::read::recent_batches::{RecentBatchPosition, RecentBatches};
 use crate::read::tail::Tail;
 use crate::segment::active_file::ActiveFile;
@@ -47,6 +48,7 @@ pub(crate) struct ActiveSegment {
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
     pub(crate) recent: RecentBatches,
+    pub(crate) producer_states: RecentProducerStates,
     pub(crate) tail: Tail,
 }
 
@@ -121,6 +123,7 @@ impl ActiveSegment {
             txn_index_bytes: 0,
             recent: RecentBatches::default(),
             tail: Tail::default(),
+            producer_states: RecentProducerStates::new(config),
         }
     }
 

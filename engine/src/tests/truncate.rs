@@ -133,6 +133,83 @@ fn producer_states_are_truncated() {
     );
 }
 
+/// With 256 KiB for a segment, the states are copied every few KiB. With the default, they never are.
+fn with_copies_of_states() -> LogConfig {
+    LogConfig {
+        segment_bytes_max: 256 << 10,
+        ..LogConfig::default()
+    }
+}
+
+#[test]
+fn recent_copies_give_the_producer_states_of_a_whole_replay() {
+    use super::producers::{marker, transactional};
+    use protocol::batch::control::TransactionResult;
+    let dirs = [with_copies_of_states(), LogConfig::default()].map(TestLog::new);
+    let mut logs = dirs.each_ref().map(|dir| dir.open(Shutdown::Closed));
+    let states = |log: &Log| {
+        let mut producers = Vec::from_iter(log.active_producers());
+        producers.sort_by_key(|it| it.id);
+        let below = (0..=log.log_end_offset().0).map(Offset);
+        let unstable = Vec::from_iter(below.map(|it| log.producers.first_unstable(it)));
+        (producers, unstable)
+    };
+    let mut rng = test_rng::Rng::new(7);
+    for _ in 0..30 {
+        for _ in 0..rng.below(100) {
+            let (producer, kind) = (rng.below(3) as i64, rng.below(8));
+            let known = logs[0].active_producers().find(|it| it.id.0 == producer);
+            let sequence = known.map_or(0, |it| it.last_sequence + 1);
+            for log in &mut logs {
+                let request = match (producer, kind) {
+                    (0, _) => of_client(idempotent(0, 0, sequence, 2)),
+                    (_, 0) => marker(producer, TransactionResult::Abort),
+                    (_, 1) => marker(producer, TransactionResult::Commit),
+                    _ => transactional(producer, sequence, AppendOrigin::Coordinator),
+                };
+                log.append_now(request, NOW).unwrap();
+            }
+        }
+        let bounds = offsets(&logs[0]);
+        let cut = rng.below(60) as usize;
+        let target = (bounds.get(bounds.len().saturating_sub(cut))).map_or(i64::MAX, |it| it.0);
+        for log in &mut logs {
+            let _ = log.truncate_to(Offset(target), NOW).unwrap();
+        }
+        assert_eq!(states(&logs[0]), states(&logs[1]));
+    }
+    assert!(logs[0].size_bytes() > 20 << 10 && logs[0].segment_count() == 1);
+}
+
+#[test]
+fn a_short_truncation_reads_only_the_end_of_the_segment() {
+    let dir = TestLog::new(with_copies_of_states());
+    let mut log = dir.open(Shutdown::Closed);
+    let batch = |sequence| {
+        let options = BatchOptions {
+            producer_id: ProducerId(1),
+            producer_epoch: ProducerEpoch(0),
+            base_sequence: sequence,
+            ..BatchOptions::default()
+        };
+        batch_with(1, NOW.0 + i64::from(sequence), options)
+    };
+    for sequence in 0..1000 {
+        append(&mut log, batch(sequence)).unwrap();
+    }
+    // No walk gets past this.
+    let mut bytes = std::fs::read(dir.path(0, SegmentFileKind::Log)).unwrap();
+    bytes[10_000..20_000].fill(0xff);
+    std::fs::write(dir.path(0, SegmentFileKind::Log), bytes).unwrap();
+    for end in [997, 995] {
+        let _ = log.truncate_to(Offset(end.into()), NOW).unwrap();
+        assert!(append(&mut log, batch(end + 1)).is_err());
+        for sequence in end - 5..end {
+            assert!(append(&mut log, batch(sequence)).unwrap().duplicate);
+        }
+    }
+}
+
 /// Segments with the same base offset are deleted three times within the delay, by truncation and
 /// retention. Each reader must get the segment it started with, even after files of the same name
 /// were removed.

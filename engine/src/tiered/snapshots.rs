@@ -9,7 +9,7 @@ use crate::producers::snapshot;
 use crate::producers::table::ProducerStateTable;
 use crate::segment::file_name::{self, SegmentFileKind::Snapshot};
 use crate::segment::sealed::SealedSegment;
-use protocol::ids::Offset;
+use protocol::ids::{Offset, Position};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ fn replay(directory: &Path, segments: &[Arc<SealedSegment>]) -> io::Result<Produ
         segment.file_state.require_in_log()?;
         replay_segment(
             &segment.file_blocking()?,
-            segment.end,
+            Position::ZERO..segment.end,
             Offset::ZERO,
             &mut producers,
         )?;
