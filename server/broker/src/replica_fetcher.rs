@@ -1,5 +1,6 @@
 //! Replicates the logs of partitions that this node follows. It has a few fetchers for each leader, whatever the number of
 //! shards. A fetcher has one connection, runs on one shard, and serves a fixed part of the shards (`fetcher_shard`).
+//! Replicas that a reassignment adds have further fetchers until they have caught up (`Source`).
 //!
 //! A fetcher (`fetch_loop`) knows only positions. The shard that owns a partition decides about its log (`replicas`), and
 //! `messages` has what they tell each other. The steps of a follower's fetch:
@@ -46,12 +47,21 @@ use crate::shard::{Shard, ShardId};
 /// so Kafka's default of 1 would limit a large node.
 const FETCHERS_MIN: usize = 4;
 
+/// What a fetcher fetches.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Source {
+    leader: BrokerId,
+    /// Only replicas that are being added and are catching up. Their responses are large and may wait for the leader's
+    /// disk, and producers would wait with them for the in-sync replicas on the same connection.
+    is_for_added: bool,
+}
+
 /// The fetchers that run on a shard, and the partitions that it follows.
 #[derive(Default)]
 pub struct ReplicaFetcherManager {
-    fetchers: RefCell<HashMap<BrokerId, Rc<ReplicaFetcher>>>,
-    /// By the leader and the shard of its fetcher.
-    by_fetcher: RefCell<HashMap<(BrokerId, ShardId), Rc<Replicas>>>,
+    fetchers: RefCell<HashMap<Source, Rc<ReplicaFetcher>>>,
+    /// By the source and the shard of its fetcher.
+    by_fetcher: RefCell<HashMap<(Source, ShardId), Rc<Replicas>>>,
     by_partition: RefCell<TrustedKeyMap<TopicIdPartition, Rc<Replicas>>>,
 }
 
@@ -66,11 +76,7 @@ impl ReplicaRoleChangeListener for FetcherHook {
             // The metadata of a former cluster may name other brokers.
             return;
         }
-        let fetchers = shard.service::<ReplicaFetcherManager>();
-        fetchers.stop(&partition.key);
-        if let Some(leader) = partition.followed_leader() {
-            fetchers.start(shard, leader, partition);
-        }
+        (shard.service::<ReplicaFetcherManager>()).start(shard, partition);
     }
 
     fn following_ended(&self, shard: &Shard, partition: &Partition) {
@@ -96,12 +102,21 @@ impl ReplicaFetcherManager {
             .reduce(f64::min)
     }
 
-    fn start(&self, shard: &Rc<Shard>, leader: BrokerId, partition: &Rc<Partition>) {
+    /// Takes a partition from its fetcher, and gives it to the one that it needs now.
+    fn start(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
+        self.stop(&partition.key);
+        let Some(leader) = partition.followed_leader() else {
+            return;
+        };
+        let source = Source {
+            leader,
+            is_for_added: partition.is_added_and_catching_up(),
+        };
         let fetchers = FETCHERS_MIN.max(shard.borrow_live().replication.fetchers);
         let fetcher = fetcher_shard(shard.id, shard.count(), leader, fetchers);
-        let mut by_fetcher = self.by_fetcher.borrow_mut();
-        let replicas = (by_fetcher.entry((leader, fetcher)))
-            .or_insert_with(|| Replicas::start(shard, leader, fetcher));
+        let replicas = (self.by_fetcher.borrow_mut().entry((source, fetcher)))
+            .or_insert_with(|| Replicas::start(shard, source, fetcher))
+            .clone();
         (self.by_partition.borrow_mut()).insert(partition.key, replicas.clone());
         replicas.add(partition.clone());
     }
@@ -111,11 +126,11 @@ impl ReplicaFetcherManager {
         replicas.inspect(|it| it.remove(key));
     }
 
-    /// This shard's fetcher for a leader.
-    fn fetcher(shard: &Rc<Shard>, leader: BrokerId) -> Rc<ReplicaFetcher> {
+    /// This shard's fetcher for a source.
+    fn fetcher(shard: &Rc<Shard>, source: Source) -> Rc<ReplicaFetcher> {
         let mut fetchers = shard.service::<Self>().fetchers.borrow_mut();
-        let start = || ReplicaFetcher::start(shard, leader);
-        fetchers.entry(leader).or_insert_with(start).clone()
+        let start = || ReplicaFetcher::start(shard, source);
+        fetchers.entry(source).or_insert_with(start).clone()
     }
 }
 

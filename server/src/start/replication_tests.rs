@@ -483,6 +483,11 @@ struct Pair {
 
 impl Pair {
     async fn start(settings: &[(&str, &str)]) -> Pair {
+        Pair::with_replicas(settings, 1).await
+    }
+
+    /// With one or two partitions. The methods concern the first.
+    async fn with_replicas(settings: &[(&str, &str)], replicas: i32) -> Pair {
         let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
         let [one, two, controller] =
             [ONE, TWO, CONTROLLER].map(|_| TcpListener::bind(any, 16).unwrap());
@@ -495,8 +500,8 @@ impl Pair {
         *decides.isr.borrow_mut() = vec![ONE];
         ring::spawn(decides.clone().run(controller));
         let pair = Pair {
-            one: TestNode::start(ONE, one, &image, settings, 1),
-            two: TestNode::start(TWO, two, &image, settings, 1),
+            one: TestNode::start(ONE, one, &image, settings, replicas),
+            two: TestNode::start(TWO, two, &image, settings, replicas),
             controller: decides,
         };
         pair.elect(ONE, 1).await;

@@ -40,7 +40,8 @@ pub struct LeaderIsrMetrics {
 pub struct Reassignment {
     adding: usize,
     pub is_in_progress: bool,
-    /// [`PartitionImage::move_rate`] if this replica is being added; otherwise 0.
+    /// Whether this replica is being added, and is not in the ISR yet.
+    pub(super) is_added: bool,
     pub(super) move_rate: u64,
 }
 
@@ -49,10 +50,8 @@ impl Reassignment {
         Reassignment {
             adding: metadata.adding.len(),
             is_in_progress: !metadata.adding.is_empty() || !metadata.removing.is_empty(),
-            move_rate: match metadata.adding.contains(&me) {
-                true => metadata.move_rate,
-                false => 0,
-            },
+            is_added: metadata.adding.contains(&me) && !metadata.isr.contains(&me),
+            move_rate: metadata.move_rate,
         }
     }
 }
@@ -128,6 +127,7 @@ mod tests {
                 replicas,
                 min_insync_replicas,
                 reassignment: Reassignment {
+                    is_added: false,
                     move_rate: 0,
                     adding,
                     is_in_progress,

@@ -50,7 +50,12 @@ impl Partition {
     /// What this replica may fetch in a second, while it catches up in a move of the balancer.
     pub fn move_rate(&self) -> Option<u64> {
         let rate = self.state.borrow().reassignment.move_rate;
-        (rate > 0 && self.is_catching_up()).then_some(rate)
+        (rate > 0 && self.is_added_and_catching_up()).then_some(rate)
+    }
+
+    /// Whether a reassignment adds this replica, and no producer waits for it yet.
+    pub fn is_added_and_catching_up(&self) -> bool {
+        self.state.borrow().reassignment.is_added && self.is_catching_up()
     }
 
     /// Whether this is a follower that lacked committed records after its last fetch.

@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerId, Uuid};
+use protocol::ids::Uuid;
 use ring::event::{First, LocalNotify, first_of};
 
+use super::Source;
 use super::fetch_rate::FetchRate;
 use super::fetch_table::FetchTable;
 use super::messages::{Changes, LeaderRequest};
@@ -45,7 +46,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(4);
 
 /// Like Kafka's `ReplicaFetcherThread`, without its work on logs.
 pub(super) struct ReplicaFetcher {
-    leader: BrokerId,
+    source: Source,
     pub(super) table: RefCell<FetchTable>,
     /// The topics of a session that has their names.
     pub(super) topic_ids: RefCell<HashMap<Arc<str>, Uuid>>,
@@ -81,9 +82,9 @@ pub(super) enum FetchError {
 }
 
 impl ReplicaFetcher {
-    pub(super) fn start(shard: &Rc<Shard>, leader: BrokerId) -> Rc<ReplicaFetcher> {
+    pub(super) fn start(shard: &Rc<Shard>, source: Source) -> Rc<ReplicaFetcher> {
         let fetcher = Rc::new(ReplicaFetcher {
-            leader,
+            source,
             table: RefCell::default(),
             topic_ids: RefCell::default(),
             is_session_by_name: Cell::new(false),
@@ -135,7 +136,7 @@ impl ReplicaFetcher {
             let pause = retry.on_failure(shard.config.replication.fetch_backoff);
             if retry.is_first_failure() && !shard.is_stopping() {
                 tracing::warn!(
-                    leader = self.leader.0,
+                    leader = self.source.leader.0,
                     partitions = self.table.borrow().len(),
                     %error,
                     "could not fetch from the leader of partitions; retrying"
@@ -152,7 +153,7 @@ impl ReplicaFetcher {
         shard: &Rc<Shard>,
         retry: &mut RetryBackoff,
     ) -> Result<(), FetchError> {
-        let endpoint = endpoint_of(shard, self.leader).ok_or(FetchError::NoEndpoint)?;
+        let endpoint = endpoint_of(shard, self.source.leader).ok_or(FetchError::NoEndpoint)?;
         let client_id = format!("broker-{}-fetcher-{}", shard.node.broker_id, shard.id.0);
         let listeners = &shard.node.listener_security;
         let connection =
@@ -192,7 +193,7 @@ impl ReplicaFetcher {
             self.rate.borrow_mut().record(ring::timer::now());
             if retry.on_success() {
                 tracing::info!(
-                    leader = self.leader.0,
+                    leader = self.source.leader.0,
                     "fetching from the leader of partitions again"
                 );
             }
@@ -204,7 +205,7 @@ impl ReplicaFetcher {
     fn hand_over(&self, shard: &Rc<Shard>) {
         let (all, from) = (
             self.table.borrow_mut().take_events(),
-            (self.leader, shard.id),
+            (self.source, shard.id),
         );
         for (owner, events) in all {
             self.handed_over_at.set(ring::timer::now());

@@ -47,7 +47,7 @@ impl Replicas {
         if let LeaderFetchResult::Rejected(error) = response.result {
             tracing::debug!(
                 partition = %replica.partition.name(),
-                leader = self.leader.0,
+                leader = self.source.leader.0,
                 error = error.name(),
                 "the leader refused a fetch"
             );

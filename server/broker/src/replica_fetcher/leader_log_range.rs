@@ -116,7 +116,7 @@ impl Replicas {
             OffsetQuery::LocalStart => 8,
         };
         let request = LeaderRequest {
-            leader: self.leader,
+            source: self.source,
             api: ApiKey::ListOffsets,
             version,
             encode: Box::new(move |encoder, version| request.encode(encoder, version)),

@@ -10,11 +10,10 @@ use std::time::Instant;
 use bytes::Bytes;
 use node::TopicIdPartition;
 use protocol::api::ApiKey;
-use protocol::ids::BrokerId;
 use protocol::wire::{EncodeError, WireEncoder};
 use replication::{FollowerFetchPosition, LeaderFetchResult};
 
-use super::ReplicaFetcherManager;
+use super::{ReplicaFetcherManager, Source};
 use crate::outbound::connection::ResponseFrame;
 use crate::partition::append_as_follower::LeaderOffsets;
 use crate::shard::Shard;
@@ -62,7 +61,7 @@ pub(super) type Events = Vec<(TopicIdPartition, Event)>;
 
 /// An owner's request other than Fetch, which the fetcher sends between two fetches.
 pub(super) struct LeaderRequest {
-    pub leader: BrokerId,
+    pub source: Source,
     pub api: ApiKey,
     pub version: i16,
     pub encode: Encode,
@@ -75,6 +74,6 @@ impl ShardRequest for LeaderRequest {
     type Response = Option<ResponseFrame>;
 
     fn serve(self, shard: &Rc<Shard>, done: Responder<Self::Response>) {
-        ReplicaFetcherManager::fetcher(shard, self.leader).add_request(self, done);
+        ReplicaFetcherManager::fetcher(shard, self.source).add_request(self, done);
     }
 }

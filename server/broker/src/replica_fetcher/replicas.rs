@@ -1,18 +1,17 @@
 //! The partitions that one shard follows through one fetcher. It tells the fetcher what each of them needs next.
 
 use std::cell::{Cell, RefCell};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use node::TopicIdPartition;
 use node::state::integer_hash_map::TrustedKeyMap;
 use protocol::error::ErrorCode;
-use protocol::ids::BrokerId;
 use ring::event::LocalNotify;
 
-use super::ReplicaFetcherManager;
 use super::fetch_state::{Activity, FollowedPartition};
 use super::messages::{Change, Changes, Wanted};
+use super::{ReplicaFetcherManager, Source};
 use crate::partition::Partition;
 use crate::shard::{Shard, ShardId};
 
@@ -21,7 +20,8 @@ const PRODUCERS_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Owned by the shard of its partitions.
 pub(super) struct Replicas {
-    pub(super) leader: BrokerId,
+    shard: Weak<Shard>,
+    pub(super) source: Source,
     /// The shard on which the fetcher runs.
     pub(super) fetcher: ShardId,
     /// `replica.fetch.backoff.ms`.
@@ -40,9 +40,10 @@ pub(super) struct Replicas {
 }
 
 impl Replicas {
-    pub(super) fn start(shard: &Rc<Shard>, leader: BrokerId, fetcher: ShardId) -> Rc<Replicas> {
+    pub(super) fn start(shard: &Rc<Shard>, source: Source, fetcher: ShardId) -> Rc<Replicas> {
         let replicas = Rc::new(Replicas {
-            leader,
+            shard: Rc::downgrade(shard),
+            source,
             fetcher,
             backoff: shard.config.replication.fetch_backoff,
             all: RefCell::default(),
@@ -59,8 +60,8 @@ impl Replicas {
         replicas
     }
 
-    /// Those of a fetcher that has heard of them, by its leader and its shard.
-    pub(super) fn of(shard: &Shard, fetcher: (BrokerId, ShardId)) -> Rc<Replicas> {
+    /// Those of a fetcher that has heard of them, by its source and its shard.
+    pub(super) fn of(shard: &Shard, fetcher: (Source, ShardId)) -> Rc<Replicas> {
         shard.service::<ReplicaFetcherManager>().by_fetcher.borrow()[&fetcher].clone()
     }
 
@@ -106,7 +107,7 @@ impl Replicas {
                 };
                 tracing::error!(
                     partition = %replica.partition.name(),
-                    leader = self.leader.0,
+                    leader = self.source.leader.0,
                     error = error.name(),
                     "could not append records from the leader; {consequence}"
                 );
@@ -131,6 +132,11 @@ impl Replicas {
             self.needs_offsets.notify();
         };
         match activity {
+            Activity::Fetching if self.must_hand_on(replica) => {
+                if let Some(shard) = self.shard.upgrade() {
+                    (shard.service::<ReplicaFetcherManager>()).start(&shard, &replica.partition);
+                }
+            }
             // A log without leader epochs is not fetched before it is truncated, which follows from the leader's range.
             Activity::Fetching if let Some(position) = replica.partition.unconfirmed_position() => {
                 replica.requested.set(Some(position));
@@ -154,9 +160,16 @@ impl Replicas {
     /// Goes on after a response without records. If the log start has changed, the leader must know: it waits for that.
     pub(super) fn continue_fetching(&self, replica: &Rc<FollowedPartition>) {
         match wanted(replica).filter(|it| Some(it.position) == replica.requested.get()) {
-            Some(same) => self.tell(replica.partition.key, Change::Continue(same)),
-            None => self.begin(replica, Activity::Fetching),
+            Some(same) if !self.must_hand_on(replica) => {
+                self.tell(replica.partition.key, Change::Continue(same))
+            }
+            _ => self.begin(replica, Activity::Fetching),
         }
+    }
+
+    /// Whether an added replica has caught up, and so belongs to the fetcher of the others. It does not come back.
+    fn must_hand_on(&self, replica: &FollowedPartition) -> bool {
+        self.source.is_for_added && !replica.partition.is_added_and_catching_up()
     }
 
     fn tell(&self, key: TopicIdPartition, change: Change) {
@@ -182,9 +195,9 @@ impl Replicas {
         {
             return;
         }
-        let (leader, owner) = (self.leader, shard.id);
+        let (source, owner) = (self.source, shard.id);
         shard.post_to(self.fetcher, move |there| {
-            ReplicaFetcherManager::fetcher(there, leader).on_changes(owner, changes, with_producers)
+            ReplicaFetcherManager::fetcher(there, source).on_changes(owner, changes, with_producers)
         });
     }
 

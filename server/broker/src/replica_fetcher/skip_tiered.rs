@@ -211,7 +211,7 @@ async fn confirm(shard: &Rc<Shard>, of: &Replicas, searches: &[Search]) -> Optio
         topics: topics.into_iter().map(topic).collect(),
     };
     let request = LeaderRequest {
-        leader: of.leader,
+        source: of.source,
         api: ApiKey::OffsetForLeaderEpoch,
         version: EPOCH_REQUEST_VERSION,
         encode: Box::new(move |encoder, version| request.encode(encoder, version)),

@@ -120,3 +120,42 @@ fn a_late_follower_is_not_waited_for_and_returns() {
         assert_eq!(pair.two.log_end(), Offset(1));
     });
 }
+
+#[test]
+fn an_added_replica_has_a_connection_of_its_own_until_it_has_caught_up() {
+    run(async || {
+        let pair = Pair::with_replicas(&[("replica.fetch.max.bytes", "1000")], 2).await;
+        pair.until_in_sync().await;
+        assert_eq!(pair.one.append(Acks::All, b"both").await, ErrorCode::None);
+        let [leader, added] = [&pair.one, &pair.two].map(|node| node.owner_of(1).1);
+        let assign = async |node: &TestNode, move_rate| {
+            let assignment = Assignment {
+                isr: vec![ONE],
+                adding: vec![TWO],
+                move_rate,
+                ..pair.assignment(ONE, 1)
+            };
+            (node.shard.update_role(&node.owner_of(1).1, &assignment)).await;
+        };
+        assign(&pair.one, 1000).await;
+        for _ in 0..20 {
+            append(&leader, Acks::Leader, &[7; 600]).await;
+        }
+        let copied = || added.log().unwrap().log_end_offset();
+        let known = pair.one.connections.borrow().len();
+
+        assign(&pair.two, 1000).await;
+        until(|| copied() > Offset(0)).await;
+        let own = pair.one.connections.borrow()[known].clone();
+        assert_eq!(pair.one.append(Acks::All, b"both").await, ErrorCode::None);
+        assert!(copied() < Offset(20));
+
+        assign(&pair.two, u64::MAX).await;
+        until(|| copied() == Offset(20)).await;
+        let requests = own.requests();
+        assert!(requests >= 20, "a fetch returns one batch");
+        append(&leader, Acks::Leader, b"later").await;
+        until(|| copied() == Offset(21)).await;
+        assert_eq!(own.requests(), requests);
+    });
+}
