@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::time::Instant;
 
 use chiplog_tests::cluster::{Cluster, POLL};
 use chiplog_tests::journal_load::journal_files;
@@ -73,13 +74,15 @@ fn threads_wake_ups_and_messages_of_a_node() {
         let before = messages_after_request();
         let messages = messages_after_request() - before;
 
-        let mut wake_ups = Vec::new();
         reach_in_steps(POLL, "idle shards sleep", SOON, || {
-            wake_ups.push(idle_wake_ups(&node));
+            let began = Instant::now();
+            let wake_ups = idle_wake_ups(&node);
+            // A shard is asked for its traffic and for its groups' commits in turn, and checks once after each message.
+            let asked_max = 1 + began.elapsed().as_millis() as u64 / 2500;
             println!(
-                "{shards} shards: {other_threads} other threads, {messages} messages, wake-ups {wake_ups:?}"
+                "{shards} shards: {other_threads} other threads, {messages} messages, {wake_ups} wake-ups"
             );
-            wake_ups.contains(&0).then_some(())
+            (wake_ups <= 2 * asked_max * (shards as u64 - 1)).then_some(())
         });
         assert!(other_threads <= 20, "{:?}", threads(&node).values());
         assert_eq!(messages, 2 * (shards - 1), "to each other shard and back");
