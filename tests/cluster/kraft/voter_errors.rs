@@ -221,7 +221,8 @@ fn return_while_leader_is_down(source: KraftVoterSource, loss: VoterDiskLoss) {
     quorum[behind].start_again();
     let returned_at = Instant::now();
     quorum[voter].start_again();
-    let end = metadata_bytes(&quorum[behind]).len();
+    // The backup may have records that the other one did not get before it was killed.
+    let end = (metadata_bytes(&quorum[behind]).len()).max(metadata_bytes(&quorum[voter]).len());
     reach_in_steps(POLL, "the voters elect or abstain", SOON, || {
         let abstains = quorum[voter]
             .output()
