@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use chiplog_tests::cluster::{Cluster, POLL};
 use chiplog_tests::journal_load::journal_files;
@@ -36,8 +36,9 @@ fn threads(node: &Node) -> BTreeMap<String, (String, u64)> {
     tasks.flatten().filter_map(thread).collect()
 }
 
-/// The wake-ups of all other shards while the first one, which has the node's timers, has 30.
-fn idle_wake_ups(node: &Node) -> u64 {
+/// Waits until no other shard has woken for 2 s, while the first one, which has the node's timers, has.
+/// Every 2.5 s a shard is asked for its traffic or for its groups' commits.
+fn wait_for_idle_shards(node: &Node) {
     let sleeps = || {
         let shards = threads(node)
             .into_values()
@@ -47,11 +48,14 @@ fn idle_wake_ups(node: &Node) -> u64 {
             sums
         })
     };
-    let before = sleeps();
-    let after = reach_in_steps(POLL, "the first shard has woken", SOON, || {
-        Some(sleeps()).filter(|now| now[0] >= before[0] + 30)
+    let (mut before, mut since) = (sleeps(), Instant::now());
+    reach_in_steps(POLL, "idle shards sleep", SOON, || {
+        let (slept, now) = (since.elapsed(), sleeps());
+        if now[1] != before[1] {
+            (before, since) = (now, Instant::now());
+        }
+        (slept >= Duration::from_secs(2) && now[0] >= before[0] + 15).then_some(())
     });
-    after[1] - before[1]
 }
 
 #[test]
@@ -74,16 +78,8 @@ fn threads_wake_ups_and_messages_of_a_node() {
         let before = messages_after_request();
         let messages = messages_after_request() - before;
 
-        reach_in_steps(POLL, "idle shards sleep", SOON, || {
-            let began = Instant::now();
-            let wake_ups = idle_wake_ups(&node);
-            // A shard is asked for its traffic and for its groups' commits in turn, and checks once after each message.
-            let asked_max = 1 + began.elapsed().as_millis() as u64 / 2500;
-            println!(
-                "{shards} shards: {other_threads} other threads, {messages} messages, {wake_ups} wake-ups"
-            );
-            (wake_ups <= 2 * asked_max * (shards as u64 - 1)).then_some(())
-        });
+        println!("{shards} shards: {other_threads} other threads, {messages} messages");
+        wait_for_idle_shards(&node);
         assert!(other_threads <= 20, "{:?}", threads(&node).values());
         assert_eq!(messages, 2 * (shards - 1), "to each other shard and back");
     }
