@@ -41,7 +41,7 @@ pub struct FetchParams {
 }
 
 /// The session fields of a request.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct SessionClaim {
     /// 0 for none.
     pub id: i32,

@@ -21,7 +21,6 @@ use ring::net::Piece;
 use super::byte_budget::FetchByteBudget;
 use super::params::STORAGE_ERROR_SINCE;
 use super::session::Session;
-use super::session_cache::OpenSession;
 use crate::audit;
 use crate::leader_hints::{LeaderHints, NO_HINT, node_endpoints};
 use crate::request::{ApiRequest, RequestOutcome};
@@ -40,7 +39,7 @@ pub(super) type Included = Vec<(u64, u32, usize)>;
 pub(super) fn respond(
     shard: &Shard,
     request: &ApiRequest,
-    mut session: OpenSession,
+    mut session: Box<Session>,
     params: &ReadParams,
 ) -> RequestOutcome {
     match select(request, &mut session, params) {
@@ -85,7 +84,7 @@ fn limit(budget: &mut FetchByteBudget, max_bytes: u32, read: &mut LogReadResult)
 }
 
 /// An existing session continues as if nothing had been read, and a new one is not created.
-pub(super) fn withhold(request: &ApiRequest, mut session: OpenSession) -> RequestOutcome {
+pub(super) fn withhold(request: &ApiRequest, mut session: Box<Session>) -> RequestOutcome {
     let response = FetchResponse {
         session_id: session.claim.id,
         ..Default::default()
@@ -99,7 +98,7 @@ pub(super) fn withhold(request: &ApiRequest, mut session: OpenSession) -> Reques
 pub(super) fn write(
     shard: &Shard,
     request: &ApiRequest,
-    mut session: OpenSession,
+    mut session: Box<Session>,
     included: &Included,
 ) -> RequestOutcome {
     let (is_incremental, version) = (session.claim.is_incremental(), request.version());

@@ -8,7 +8,7 @@ use node::metrics::requests::DelayedFetchTime;
 use ring::event::OneshotSender;
 
 use super::params::FetchParams;
-use super::session_cache::OpenSession;
+use super::session::Session;
 use super::session_part::{PartId, ReadRequest, ReadResponse};
 use super::wait::{Demand, Order, PartRead, Step};
 use super::{Fetches, Row, response};
@@ -19,7 +19,7 @@ use crate::shard::Shard;
 use crate::shard_requests::fetch_records::{ReadAttempt, ReadParams};
 
 pub struct Fetch {
-    session: OpenSession,
+    session: Box<Session>,
     params: ReadParams,
     then: Then,
     sleep: Option<(Instant, DelayedFetchTime)>,
@@ -31,14 +31,14 @@ pub struct Fetch {
 pub enum Then {
     Respond(ApiRequest, PendingResponse),
     /// A task gets them, with the time that the fetch has waited.
-    Return(OneshotSender<(OpenSession, Duration)>),
+    Return(OneshotSender<(Box<Session>, Duration)>),
 }
 
 impl Fetches {
     pub(super) fn start(
         self: &Rc<Self>,
         shard: &Rc<Shard>,
-        mut session: OpenSession,
+        mut session: Box<Session>,
         params: FetchParams,
         then: Then,
     ) {

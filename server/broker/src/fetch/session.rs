@@ -12,9 +12,11 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 use protocol::messages::fetch::FetchPartition;
 use protocol::messages::fetch::in_frame::{FetchRequest, FetchTopic};
+use security::principal::KafkaPrincipal;
 use slab::Slab;
 
 use super::authorization::denial_of;
+use super::params::SessionClaim;
 use super::session_part::{ReadLists, ReadResponse, Wanted};
 use super::session_topic::{Topic, TopicName};
 use super::wait::{Found, Wait};
@@ -30,6 +32,10 @@ const ROOM_PER_CHANGE: usize = 32;
 #[derive(Default)]
 pub struct Session {
     pub number: u64,
+    /// That of its running fetch. The id is 0 between fetches, and unless the cache knows the session.
+    pub claim: SessionClaim,
+    /// The client of that fetch, if there is an authorizer.
+    pub owner: Option<KafkaPrincipal>,
     /// Those of its last fetch.
     params: Option<ReadParams>,
     pub topics: Slab<Topic>,
@@ -50,7 +56,7 @@ pub struct Session {
     /// The latest results of the entries that the next response may have to include.
     pub reads: Vec<(u32, LogReadResult)>,
     counter: SessionFetchCounter,
-    fetches: Weak<Fetches>,
+    pub fetches: Weak<Fetches>,
 }
 
 pub struct Entry {
@@ -415,6 +421,9 @@ impl Drop for Session {
         let Some(fetches) = self.fetches.upgrade() else {
             return;
         };
+        if self.claim.id != 0 {
+            fetches.cache.borrow_mut().remove(self.claim.id);
+        }
         fetches.waits.borrow_mut().remove(&self.number);
         for part in &self.parts {
             match part.owner == fetches.id {

@@ -7,8 +7,8 @@
 //! its session to itself.
 
 use std::collections::HashMap;
-use std::ops::{Deref, DerefMut, Range};
-use std::rc::{Rc, Weak};
+use std::ops::Range;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -68,26 +68,18 @@ struct Cached {
     _counted: ShardGaugeGuard,
 }
 
-/// The session of a running fetch. It ends on drop, since its client would not know what it has got.
-pub struct OpenSession {
-    /// With id 0 unless the cache has it.
-    pub claim: SessionClaim,
-    owner: Option<KafkaPrincipal>,
-    session: Option<Box<Session>>,
-    fetches: Weak<Fetches>,
-}
-
 impl Fetches {
-    /// Takes the session that a request continues, or begins a new one.
+    /// Takes the session that a request continues, or begins a new one. Without [`Session::keep`] it ends on drop, since
+    /// its client would not know what it has got.
     pub(super) fn open(
         self: &Rc<Self>,
         shard: &Shard,
         request: &ApiRequest,
         body: &FetchRequest<'_>,
-    ) -> Result<OpenSession, ErrorCode> {
+    ) -> Result<Box<Session>, ErrorCode> {
         let (mut claim, mut cache) = (SessionClaim::of(request, body), self.cache.borrow_mut());
         let owner = (shard.config.authorizer.is_some()).then(|| request.principal.clone());
-        let session = if claim.is_incremental() {
+        let mut session = if claim.is_incremental() {
             cache.resume(claim, &owner, ring::timer::now())?
         } else {
             cache.close(std::mem::take(&mut claim.id), &request.principal);
@@ -95,19 +87,16 @@ impl Fetches {
             let number = cache.count * shard.count() as u64 + shard.id.0 as u64;
             Session::new(Rc::downgrade(self), number, shard.routes_version())
         };
-        Ok(OpenSession {
-            claim,
-            owner,
-            session: Some(session),
-            fetches: Rc::downgrade(self),
-        })
+        (session.claim, session.owner) = (claim, owner);
+        Ok(session)
     }
 }
 
-impl OpenSession {
+impl Session {
     /// Ends a session that has grown beyond the limit.
-    pub fn check_size(self) -> Result<OpenSession, ErrorCode> {
-        let fits = self.with_cache(|cache| cache.resize(self.claim.id, self.size));
+    pub fn check_size(self: Box<Self>) -> Result<Box<Self>, ErrorCode> {
+        let fetches = self.shard_fetches();
+        let fits = fetches.cache.borrow_mut().resize(self.claim.id, self.size);
         fits.then_some(self)
             .ok_or(ErrorCode::FetchSessionIdNotFound)
     }
@@ -118,53 +107,32 @@ impl OpenSession {
         // A follower that knows of a topic before its leader then names it again, and can still be moved to its shard.
         let is_useless =
             claim.is_follower && self.reads.iter().all(|it| it.1.error != ErrorCode::None);
-        self.claim.id = self.with_cache(|cache| match claim.epoch {
+        let fetches = self.shard_fetches();
+        let mut cache = fetches.cache.borrow_mut();
+        self.claim.id = match claim.epoch {
             _ if self.entries.is_empty() => {
                 cache.remove(claim.id);
-                Ok(0)
+                0
             }
             INITIAL_EPOCH if !is_useless => {
-                Ok(cache.add(claim, self.owner.clone(), self.size, ring::timer::now()))
+                cache.add(claim, self.owner.clone(), self.size, ring::timer::now())
             }
-            _ if claim.id == 0 || cache.by_id.contains_key(&claim.id) => Ok(claim.id),
-            _ => Err(ErrorCode::FetchSessionIdNotFound),
-        })?;
+            _ if claim.id == 0 || cache.by_id.contains_key(&claim.id) => claim.id,
+            _ => return Err(ErrorCode::FetchSessionIdNotFound),
+        };
         Ok(self.claim.id)
     }
 
     /// The client gets the response, so its next fetch may continue the session.
-    pub fn keep(mut self) {
-        let (id, session) = (std::mem::take(&mut self.claim.id), self.session.take());
-        self.with_cache(|cache| cache.put_back(id, session));
-    }
-
-    fn with_cache<T>(&self, call: impl FnOnce(&mut SessionCache) -> T) -> T {
-        let fetches = self.fetches.upgrade().expect("a fetch runs on its shard");
-        call(&mut fetches.cache.borrow_mut())
-    }
-}
-
-impl Deref for OpenSession {
-    type Target = Session;
-
-    fn deref(&self) -> &Session {
-        self.session.as_ref().expect("it is taken only at the end")
-    }
-}
-
-impl DerefMut for OpenSession {
-    fn deref_mut(&mut self) -> &mut Session {
-        self.session.as_mut().expect("it is taken only at the end")
-    }
-}
-
-impl Drop for OpenSession {
-    fn drop(&mut self) {
-        if self.claim.id != 0
-            && let Some(fetches) = self.fetches.upgrade()
-        {
-            fetches.cache.borrow_mut().remove(self.claim.id);
+    pub fn keep(mut self: Box<Self>) {
+        let (id, fetches) = (std::mem::take(&mut self.claim.id), self.shard_fetches());
+        if let Some(cached) = fetches.cache.borrow_mut().by_id.get_mut(&id) {
+            (cached.session, cached.last_used) = (Some(self), ring::timer::now());
         }
+    }
+
+    fn shard_fetches(&self) -> Rc<Fetches> {
+        self.fetches.upgrade().expect("a fetch runs on its shard")
     }
 }
 
@@ -218,12 +186,6 @@ impl SessionCache {
         cached.claim.epoch = claim.epoch.checked_add(1).unwrap_or(1);
         cached.last_used = now;
         Ok(session)
-    }
-
-    fn put_back(&mut self, id: i32, session: Option<Box<Session>>) {
-        if let Some(cached) = self.by_id.get_mut(&id) {
-            (cached.session, cached.last_used) = (session, ring::timer::now());
-        }
     }
 
     fn close(&mut self, id: i32, client: &KafkaPrincipal) {
@@ -303,7 +265,7 @@ impl SessionCache {
         self.remove(id);
     }
 
-    fn remove(&mut self, id: i32) {
+    pub fn remove(&mut self, id: i32) {
         if let Some(cached) = self.by_id.remove(&id) {
             let room = &mut self.rooms[usize::from(cached.claim.is_follower)];
             room.of_node.sessions.fetch_sub(1, Relaxed);
@@ -338,6 +300,8 @@ fn log_full(event: &str) {
 
 #[cfg(test)]
 mod tests {
+    use std::rc::Weak;
+
     use super::*;
 
     const CONSUMER: SessionClaim = SessionClaim {
