@@ -18,7 +18,7 @@ mod deadlines;
 mod down_conversion;
 mod in_steps;
 mod params;
-pub mod response;
+mod response;
 mod running;
 mod session;
 mod session_cache;

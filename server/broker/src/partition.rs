@@ -27,6 +27,7 @@ mod log_ownership;
 pub mod log_writer;
 mod offer_unsynced;
 mod pending_appends;
+pub mod record_slice;
 mod replace_log;
 pub mod replica_metrics;
 pub mod restoration;

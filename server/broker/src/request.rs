@@ -15,13 +15,14 @@ use node::state::share_sessions::ConnectionId;
 use node::traffic::count_partition;
 use protocol::api::ApiKey;
 use protocol::messages::header::{RequestHeader, ResponseHeader};
-use protocol::wire::{DecodeError, EncodeError, EncodedFrame, WireDecoder, WireEncoder};
+use protocol::wire::{DecodeError, EncodeError, EncodedFrame, Records, WireDecoder, WireEncoder};
 use ring::buffer::MemoryCharge;
 use ring::event::OneshotSender;
 use ring::net::Piece;
 use security::principal::KafkaPrincipal;
 use status::traffic::Traffic;
 
+use crate::partition::record_slice::RecordSlice;
 use crate::shard::Shard;
 use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, MemoryPermit, guarded};
 
@@ -87,6 +88,22 @@ impl EncodedResponse {
     pub fn new(pieces: Vec<Piece>) -> EncodedResponse {
         let metrics = HandlerNotes::default();
         EncodedResponse { pieces, metrics }
+    }
+}
+
+/// The records of a response that is being written.
+#[derive(Default)]
+pub struct Slices(pub(crate) Vec<Option<RecordSlice>>);
+
+impl Slices {
+    /// Returns what stands for the records in the response.
+    pub fn add(&mut self, slice: Option<RecordSlice>) -> Records<'static> {
+        let Some(len) = slice.as_ref().map(RecordSlice::len) else {
+            return Records::Bytes(Cow::Borrowed(&[]));
+        };
+        self.0.push(slice);
+        let token = self.0.len() as u64 - 1;
+        Records::External { token, len }
     }
 }
 
@@ -190,20 +207,10 @@ impl ApiRequest {
         body: &T,
         encode: impl FnOnce(&T, &mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> RequestOutcome {
-        self.respond_with_slices(body, encode, no_slice)
-    }
-
-    /// Encodes the response. Its external record sets are not copied; `slice` adds the pieces of a token.
-    pub fn respond_with_slices<T>(
-        &self,
-        body: &T,
-        encode: impl FnOnce(&T, &mut WireEncoder, i16) -> Result<(), EncodeError>,
-        slice: impl FnMut(u64, &mut Vec<Piece>),
-    ) -> RequestOutcome {
         let mut encoder = self.begin_response();
         // The encoder keeps the first error.
         let _ = encode(body, &mut encoder, self.api_version);
-        self.finish_response_with_slices(encoder, slice)
+        self.finish_response(encoder)
     }
 
     /// Begins a response with its header, for bodies that are encoded element by element.
@@ -239,38 +246,30 @@ impl ApiRequest {
 
     /// Completes a response that [`ApiRequest::begin_response`] began.
     pub fn finish_response(&self, encoder: WireEncoder) -> RequestOutcome {
-        self.finish_response_with_slices(encoder, no_slice)
+        self.finish_response_with(encoder, Slices::default())
     }
 
-    /// Completes a response with record sets from files.
-    pub fn finish_response_with_slices(
-        &self,
-        mut encoder: WireEncoder,
-        slice: impl FnMut(u64, &mut Vec<Piece>),
-    ) -> RequestOutcome {
+    /// Completes a response whose records are not copied.
+    pub fn finish_response_with(&self, mut encoder: WireEncoder, slices: Slices) -> RequestOutcome {
         self.quotas.complete(&mut encoder);
-        let fits = i32::try_from(encoder.wire_len()).map_err(|_| EncodeError::TooLong);
-        match encoder.status().and(fits.map(drop)) {
-            Ok(()) => {
-                count_error_codes(self.api, encoder.error_codes());
-                let has_error = encoder.error_codes().iter().any(|it| !it.0.is_none());
-                self.metrics.add_traffic(Traffic {
-                    errors: has_error.into(),
-                    ..Traffic::default()
-                });
-                self.metrics.on_throttled(self.quotas.throttle_time());
-                Ok(EncodedResponse {
-                    pieces: pieces(encoder.finish(), slice, self.permit.take()),
-                    metrics: self.metrics.clone(),
-                })
-            }
-            Err(error) => {
-                let (api, version) = (self.api, self.api_version);
-                tracing::error!(?api, version, %error, "could not encode a reply");
-                let reason = format!("{api:?} version {version} reply: {error}");
-                Err(CloseReason(reason))
-            }
-        }
+        let length = i32::try_from(encoder.wire_len()).map_err(|_| EncodeError::TooLong);
+        let length = encoder.status().and(length).map_err(|error| {
+            let (api, version) = (self.api, self.api_version);
+            tracing::error!(?api, version, %error, "could not encode a reply");
+            CloseReason(format!("{api:?} version {version} reply: {error}"))
+        })?;
+        encoder.patch_i32(0, length - SIZE_PREFIX_BYTES as i32);
+        count_error_codes(self.api, encoder.error_codes());
+        let has_error = encoder.error_codes().iter().any(|it| !it.0.is_none());
+        self.metrics.add_traffic(Traffic {
+            errors: has_error.into(),
+            ..Traffic::default()
+        });
+        self.metrics.on_throttled(self.quotas.throttle_time());
+        Ok(EncodedResponse {
+            pieces: pieces(encoder.finish(), slices, self.permit.take()),
+            metrics: self.metrics.clone(),
+        })
     }
 
     /// Whether the response is short enough to include error messages, which may be much longer than the
@@ -302,22 +301,8 @@ pub(crate) fn held(bytes: Vec<u8>, permit: Option<MemoryPermit>) -> Bytes {
     }
 }
 
-/// Unlike a closure it has one type in all responses, so that they share the code that completes them.
-#[allow(clippy::ptr_arg, reason = "others add to the list")]
-fn no_slice(_token: u64, _pieces: &mut Vec<Piece>) {
-    unreachable!("this response has no file slices")
-}
-
-fn pieces(
-    encoded: EncodedFrame,
-    mut slice: impl FnMut(u64, &mut Vec<Piece>),
-    permit: Option<MemoryPermit>,
-) -> Vec<Piece> {
-    let EncodedFrame { mut bytes, splices } = encoded;
-    let external: usize = splices.iter().map(|splice| splice.len as usize).sum();
-    let size = (bytes.len() + external - SIZE_PREFIX_BYTES) as i32;
-    bytes[..SIZE_PREFIX_BYTES].copy_from_slice(&size.to_be_bytes());
-    let mut bytes = held(bytes, permit);
+fn pieces(encoded: EncodedFrame, mut slices: Slices, permit: Option<MemoryPermit>) -> Vec<Piece> {
+    let (mut bytes, splices) = (held(encoded.bytes, permit), encoded.splices);
     let mut pieces = Vec::with_capacity(2 * splices.len() + 1);
     let mut at = 0;
     for splice in splices {
@@ -325,7 +310,8 @@ fn pieces(
             pieces.push(Piece::Bytes(bytes.slice(at..splice.at)));
             at = splice.at;
         }
-        slice(splice.token, &mut pieces);
+        let slice = slices.0[splice.token as usize].take();
+        slice.expect("each slice is sent once").send(&mut pieces);
     }
     if at < bytes.len() {
         bytes.advance(at);

@@ -6,7 +6,6 @@ pub mod fetch_records;
 pub(crate) mod leader_throttle;
 pub mod offset_lookup;
 pub mod readable_replicas;
-pub mod record_slice;
 pub mod remote_reads;
 pub mod segment_offsets;
 pub mod split_by_shard;

@@ -14,8 +14,8 @@ use protocol::legacy_record_set::{
 };
 
 use crate::partition::kafka_error;
+use crate::partition::record_slice::RecordSlice;
 use crate::partition_walker::yield_between_steps;
-use crate::shard_requests::record_slice::RecordSlice;
 
 /// The size of a chunk. A larger batch is one chunk.
 const CHUNK_BYTES: u32 = 128 << 10;

@@ -23,11 +23,11 @@ use super::running::Then;
 use super::session::Session;
 use super::session_topic::Topic;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use crate::partition::record_slice::RecordSlice;
 use crate::partition_walker::{PartitionWalker, Step, yield_between_steps};
 use crate::request::{ApiRequest, RequestOutcome, held};
 use crate::shard::{STEPS_MAX, Shard};
 use crate::shard_requests::fetch_records::LogReadResult;
-use crate::shard_requests::record_slice::RecordSlice;
 
 pub async fn handle(
     shard: Rc<Shard>,

@@ -15,19 +15,17 @@ use protocol::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
     NodeEndpoint, PartitionData,
 };
-use protocol::wire::{Records, WireEncoder};
-use ring::net::Piece;
+use protocol::wire::WireEncoder;
 
 use super::byte_budget::FetchByteBudget;
 use super::params::STORAGE_ERROR_SINCE;
 use super::session::Session;
 use crate::audit;
 use crate::leader_hints::{LeaderHints, NO_HINT, node_endpoints};
-use crate::request::{ApiRequest, RequestOutcome};
+use crate::request::{ApiRequest, RequestOutcome, Slices};
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::{LogReadResult, ReadParams};
 use crate::shard_requests::leader_throttle::count_sent;
-use crate::shard_requests::record_slice::RecordSlice;
 
 /// The id in place of a broker's.
 const NO_REPLICA: i32 = -1;
@@ -235,38 +233,12 @@ pub(super) struct Rest {
 }
 
 impl Rest {
-    pub(super) fn finish(
-        mut self,
-        request: &ApiRequest,
-        mut encoder: WireEncoder,
-    ) -> RequestOutcome {
+    pub(super) fn finish(self, request: &ApiRequest, mut encoder: WireEncoder) -> RequestOutcome {
         let response = FetchResponse {
             node_endpoints: node_endpoints!(NodeEndpoint, self.leaders),
             ..Default::default()
         };
         response.end_responses(&mut encoder, request.version());
-        request
-            .finish_response_with_slices(encoder, |token, pieces| self.slices.send(token, pieces))
-    }
-}
-
-/// The records of a response that is being written.
-#[derive(Default)]
-pub struct Slices(Vec<Option<RecordSlice>>);
-
-impl Slices {
-    /// Returns what stands for the records in the response.
-    pub fn add(&mut self, slice: Option<RecordSlice>) -> Records<'static> {
-        let Some(len) = slice.as_ref().map(RecordSlice::len) else {
-            return Records::Bytes(Cow::Borrowed(&[]));
-        };
-        self.0.push(slice);
-        let token = self.0.len() as u64 - 1;
-        Records::External { token, len }
-    }
-
-    pub fn send(&mut self, token: u64, pieces: &mut Vec<Piece>) {
-        let slice = self.0[token as usize].take();
-        slice.expect("each slice is sent once").send(pieces);
+        request.finish_response_with(encoder, self.slices)
     }
 }

@@ -17,10 +17,10 @@ use replication::{EpochEnd, FollowerFetchPosition, ValidatedFollowerFetch, diver
 
 use crate::partition::Partition;
 use crate::partition::follower_next_step::end_of;
+use crate::partition::record_slice::RecordSlice;
 use crate::shard::Shard;
 use crate::shard_requests::leader_throttle::is_held_back;
 use crate::shard_requests::readable_replicas::ReadableReplicas;
-use crate::shard_requests::record_slice::RecordSlice;
 pub use read_result::{ColdRead, LogReadResult};
 pub use remote_plan::RemoteBudget;
 

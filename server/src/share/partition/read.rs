@@ -4,8 +4,8 @@ use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
 
 use broker::partition::kafka_error;
+use broker::partition::record_slice::RecordSlice;
 use broker::shard_requests::fetch_records::FirstBatch;
-use broker::shard_requests::record_slice::RecordSlice;
 use coordinator::share::window::{Acquired, Batch, Demand};
 use engine::{AbortedTransaction, LogReadError, LogReadRange, SliceBatch};
 use protocol::error::ErrorCode;

@@ -7,8 +7,8 @@ use std::io;
 
 use broker::partition::changes::Changes;
 use broker::partition::kafka_error;
+use broker::partition::record_slice::RecordSlice;
 use broker::shard_requests::fetch_records::FetchIsolation;
-use broker::shard_requests::record_slice::RecordSlice;
 use broker::shard_requests::remote_reads::{RemoteRead, RemoteReads, RemoteRecords, add_aborted};
 use engine::ReaderId;
 use engine::{AbortedTransaction, LogReadError, LogReadRange};

@@ -8,7 +8,7 @@ use protocol::ids::{BrokerId, Offset};
 use replication::EpochEnd;
 
 use crate::partition::kafka_error;
-use crate::shard_requests::record_slice::RecordSlice;
+use crate::partition::record_slice::RecordSlice;
 use crate::shard_requests::remote_reads::{StoreWait, add_aborted};
 
 #[derive(Debug)]

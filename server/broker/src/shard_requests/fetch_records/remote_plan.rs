@@ -8,8 +8,8 @@ use protocol::error::ErrorCode;
 use super::{ColdRead, FetchIsolation, LogReadResult, PartitionToFetch, ReadParams};
 use crate::partition::Partition;
 use crate::partition::changes::Changes;
+use crate::partition::record_slice::RecordSlice;
 use crate::shard::Shard;
-use crate::shard_requests::record_slice::RecordSlice;
 use crate::shard_requests::remote_reads::{RemoteRead, RemoteReads, StoreWait};
 
 /// What a download usually returns.

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use broker::audit;
-use broker::fetch::response::Slices;
 use broker::leader_hints::{LeaderHints, node_endpoints};
-use broker::request::RequestOutcome;
+use broker::request::{RequestOutcome, Slices};
 use coordinator::share::state::Refusal;
 use node::TopicIdPartition;
 use node::audit::minute::Direction;
@@ -88,7 +87,7 @@ impl<'a> Response<'a> {
         }
     }
 
-    pub fn send(mut self) -> RequestOutcome {
+    pub fn send(self) -> RequestOutcome {
         let mut responses = Vec::<ShareFetchableTopicResponse<'_>>::new();
         for ((topic_id, _), data) in self.partitions {
             match responses.last_mut().filter(|it| it.topic_id == topic_id) {
@@ -105,10 +104,11 @@ impl<'a> Response<'a> {
             node_endpoints: node_endpoints!(NodeEndpoint, self.leaders),
             ..Default::default()
         };
-        let piece = |token, pieces: &mut _| self.slices.send(token, pieces);
-        self.call
-            .request
-            .respond_with_slices(&response, ShareFetchResponse::encode, piece)
+        let request = self.call.request;
+        let mut encoder = request.begin_response();
+        // The encoder keeps the first error.
+        let _ = response.encode(&mut encoder, request.version());
+        request.finish_response_with(encoder, self.slices)
     }
 
     fn failed(&mut self, key: TopicIdPartition, refusal: &Refusal) -> &mut PartitionData<'static> {
