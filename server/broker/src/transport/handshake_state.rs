@@ -9,7 +9,7 @@ use ring::buffer::PooledBuffer;
 use rustls::client::UnbufferedClientConnection;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::UnbufferedServerConnection;
-use rustls::unbuffered::{ConnectionState, EncodeError, EncodeTlsData, UnbufferedStatus};
+use rustls::unbuffered::{ConnectionState, EncodeError, EncodeTlsData};
 use rustls::{ClientConfig, CommonState, PeerMisbehaved, ServerConfig};
 use security::tls::{TlsFailure, TlsPeerRole, TlsRecordLayer, complete_record_bytes};
 
@@ -48,13 +48,6 @@ pub struct HandshakeState {
     output: Vec<u8>,
     /// Whether `close_notify` has arrived.
     pub is_closed_by_peer: bool,
-}
-
-/// What rustls needs after one of its states was handled.
-enum NextStep {
-    Continue,
-    MoreInput,
-    PeerClosed,
 }
 
 impl HandshakeState {
@@ -157,20 +150,26 @@ impl HandshakeState {
     /// Runs rustls until it needs more input. Returns the number of bytes that it no longer refers to.
     fn process(&mut self, input: &mut [u8]) -> Result<usize, TlsFailure> {
         let mut consumed = 0;
-        loop {
-            let next = with_status!(&mut self.connection, &mut input[consumed..], |status| {
-                handle(status, &mut consumed, &mut self.output)
-            });
-            match next {
-                Ok(NextStep::Continue) => {}
-                Ok(NextStep::MoreInput) => return Ok(consumed),
-                Ok(NextStep::PeerClosed) => self.is_closed_by_peer = true,
-                Err(error) => {
-                    self.collect_alert();
-                    return Err(TlsFailure::Protocol(error));
+        let error = loop {
+            with_status!(&mut self.connection, &mut input[consumed..], |status| {
+                consumed += status.discard;
+                match status.state {
+                    Ok(ConnectionState::EncodeTlsData(data)) => encode(data, &mut self.output),
+                    // The output is sent before anything else.
+                    Ok(ConnectionState::TransmitTlsData(data)) => data.done(),
+                    Ok(ConnectionState::PeerClosed) => self.is_closed_by_peer = true,
+                    Ok(
+                        ConnectionState::WriteTraffic(_)
+                        | ConnectionState::BlockedHandshake
+                        | ConnectionState::Closed,
+                    ) => return Ok(consumed),
+                    Ok(other) => break rustls::Error::General(format!("unexpected {other:?}")),
+                    Err(error) => break error,
                 }
-            }
-        }
+            });
+        };
+        self.collect_alert();
+        Err(TlsFailure::Protocol(error))
     }
 
     /// Moves the alert of a failure to the output. rustls returns it before it reads any input.
@@ -182,25 +181,6 @@ impl HandshakeState {
             });
         }
     }
-}
-
-fn handle<Side>(
-    status: UnbufferedStatus<'_, '_, Side>,
-    consumed: &mut usize,
-    output: &mut Vec<u8>,
-) -> Result<NextStep, rustls::Error> {
-    *consumed += status.discard;
-    match status.state? {
-        ConnectionState::EncodeTlsData(data) => encode(data, output),
-        // The output is sent before anything else.
-        ConnectionState::TransmitTlsData(data) => data.done(),
-        ConnectionState::PeerClosed => return Ok(NextStep::PeerClosed),
-        ConnectionState::WriteTraffic(_)
-        | ConnectionState::BlockedHandshake
-        | ConnectionState::Closed => return Ok(NextStep::MoreInput),
-        other => return Err(rustls::Error::General(format!("unexpected {other:?}"))),
-    }
-    Ok(NextStep::Continue)
 }
 
 fn encode<Side>(mut data: EncodeTlsData<'_, Side>, output: &mut Vec<u8>) {

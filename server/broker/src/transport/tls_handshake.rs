@@ -23,12 +23,6 @@ const SERVER_HANDSHAKE_BYTES_MAX: usize = 192 * 1024;
 /// would reset the connection, and the client would retry instead of reporting the cause.
 const ALERT_READ_WITHIN: Duration = Duration::from_secs(1);
 
-/// A handshake between two of its steps.
-struct TlsHandshake {
-    state: HandshakeState,
-    input: PooledBuffer,
-}
-
 impl Transport {
     /// Completes the handshake with a client. Returns its verified certificates, if it has shown any.
     /// `on_received` is called with the size of each receive.
@@ -41,10 +35,7 @@ impl Transport {
         let state = HandshakeState::of_server(tls.config());
         let state =
             state.map_err(|failure| TransportError::of_tls(failure, TlsPeerRole::Client))?;
-        let done = self.shake_hands(state, queue, on_received).await?;
-        let certificates = done.state.peer_certificates().map(<[_]>::to_vec);
-        self.begin_tls(done)?;
-        Ok(certificates)
+        self.shake_hands(state, queue, on_received).await
     }
 
     /// Completes the handshake with the server that was dialled as `host`. With TLS 1.3 a server rejects the
@@ -60,69 +51,62 @@ impl Transport {
         let state = ring::compute(move || HandshakeState::of_client(config, name)).await;
         let state =
             state.map_err(|failure| TransportError::of_tls(failure, TlsPeerRole::Server))?;
-        let done = self
-            .shake_hands(state, &HandshakeQueue::default(), |_| ())
-            .await?;
-        self.begin_tls(done)
+        let queue = HandshakeQueue::default();
+        self.shake_hands(state, &queue, |_| ()).await.map(drop)
     }
 
+    /// Continues the transport with TLS, and returns the peer's certificates.
     async fn shake_hands(
         &self,
-        state: HandshakeState,
+        mut state: HandshakeState,
         queue: &HandshakeQueue,
         on_received: impl Fn(usize),
-    ) -> Result<TlsHandshake, TransportError> {
+    ) -> Result<Option<Vec<CertificateDer<'static>>>, TransportError> {
         let bytes_max = match state.peer() {
             TlsPeerRole::Client => CLIENT_HANDSHAKE_BYTES_MAX,
             TlsPeerRole::Server => SERVER_HANDSHAKE_BYTES_MAX,
         };
-        let input = PooledBuffer::new();
-        let mut handshake = TlsHandshake { state, input };
-        let mut received_bytes = 0;
-        loop {
-            let output = handshake.state.take_output();
+        let (mut input, mut allowed) = (PooledBuffer::new(), bytes_max);
+        let failure = loop {
+            let output = state.take_output();
             if !output.is_empty() {
                 self.socket.send(output.into()).await?;
             }
-            if !handshake.state.is_handshaking() {
-                return Ok(handshake);
+            if !state.is_handshaking() {
+                let certificates = state.peer_certificates().map(<[_]>::to_vec);
+                return self.begin_tls(state, input).map(|()| certificates);
             }
-            while let Ok(None) = complete_record_bytes(&handshake.input) {
-                if received_bytes == bytes_max {
-                    let failure = TlsFailure::HandshakeTooLarge(bytes_max);
-                    return Err(self.reject(handshake, failure).await);
+            if let Ok(None) = complete_record_bytes(&input) {
+                if allowed == 0 {
+                    break TlsFailure::HandshakeTooLarge(bytes_max);
                 }
-                let allowed = bytes_max - received_bytes;
                 let received;
-                (received, handshake.input) =
-                    self.socket.recv_at_most(handshake.input, allowed).await;
-                match received? {
-                    0 => return Err(closed_by_peer()),
-                    bytes => {
-                        received_bytes += bytes;
-                        on_received(bytes);
-                    }
-                }
+                (received, input) = self.socket.recv_at_most(input, allowed).await;
+                let bytes @ 1.. = received? else {
+                    return Err(closed_by_peer());
+                };
+                allowed -= bytes;
+                on_received(bytes);
+                continue;
             }
-            let step = queue.compute(move || {
-                let result = handshake.state.continue_handshake(&mut handshake.input);
-                (handshake, result)
-            });
+            let step = move || (state.continue_handshake(&mut input), state, input);
             let result;
-            (handshake, result) = step.await;
+            (result, state, input) = queue.compute(step).await;
             if let Err(failure) = result {
-                return Err(self.reject(handshake, failure).await);
+                break failure;
             }
-            if handshake.state.is_handshaking() && handshake.state.is_closed_by_peer {
+            if state.is_handshaking() && state.is_closed_by_peer {
                 return Err(closed_by_peer());
             }
-        }
+        };
+        drop(input);
+        Err(self.reject(state, failure).await)
     }
 
     /// Sends the alert of a failure, and waits until a client has read it.
-    async fn reject(&self, mut handshake: TlsHandshake, failure: TlsFailure) -> TransportError {
-        let (alert, peer) = (handshake.state.take_output(), handshake.state.peer());
-        drop(handshake);
+    async fn reject(&self, mut state: HandshakeState, failure: TlsFailure) -> TransportError {
+        let (alert, peer) = (state.take_output(), state.peer());
+        drop(state);
         let is_sent = !alert.is_empty() && self.socket.send_now(&alert).is_ok();
         if is_sent && let (TlsPeerRole::Client, TlsFailure::Protocol(_)) = (peer, &failure) {
             // The connection is closed in any case.
@@ -140,11 +124,10 @@ impl Transport {
         }
     }
 
-    fn begin_tls(&self, done: TlsHandshake) -> Result<(), TransportError> {
-        let peer = done.state.peer();
-        let records = done.state.into_record_layer();
+    fn begin_tls(&self, done: HandshakeState, input: PooledBuffer) -> Result<(), TransportError> {
+        let (peer, records) = (done.peer(), done.into_record_layer());
         let records = records.map_err(|failure| TransportError::of_tls(failure, peer))?;
-        let stream = Box::new(TlsConnectionState::new(records, done.input));
+        let stream = Box::new(TlsConnectionState::new(records, input));
         let is_first = self.tls.set(stream).is_ok();
         assert!(is_first, "a connection has one handshake");
         Ok(())
