@@ -135,10 +135,7 @@ impl RequestAuthorizer {
         operation: AclOperation,
         resource: AclResource<'_>,
     ) -> Result<(), ErrorCode> {
-        match self.allows(operation, resource) {
-            true => Ok(()),
-            false => Err(resource.denial()),
-        }
+        self.allows(operation, resource).ok_or(resource.denial())
     }
 
     /// Whether the client may do what it has requested. A denial is logged.
@@ -186,7 +183,6 @@ impl RequestAuthorizer {
         match context.kind {
             KraftOrZkAuthorizerKind::ZooKeeper => {
                 audit_log::log_any_topic(context, is_allowed);
-                count_result(is_allowed, Audited::Both);
                 is_allowed
             }
             // Repeated for its log line. Kafka has none for this denial.
@@ -215,7 +211,9 @@ impl RequestAuthorizer {
             name,
         };
         if !audit_log::logs_allowed() && acls.is_some_and(|acls| acls.has_allowed(check)) {
-            count_result(true, audited);
+            if !matches!(audited, Audited::Neither) {
+                ShardCounterKind::AuthorizationsAllowed.add(1);
+            }
             return true;
         }
         let decision = acls.map(|acls| acls.index.decide(subject, operation, resource_type, name));
@@ -224,6 +222,7 @@ impl RequestAuthorizer {
             acls.remember_allowed(check);
         }
         let action = AuditedCheck {
+            context,
             operation,
             resource_type,
             pattern_type: "LITERAL",
@@ -232,8 +231,7 @@ impl RequestAuthorizer {
             is_allowed,
             decision,
         };
-        audit_log::log(context, &action, audited);
-        count_result(is_allowed, audited);
+        audit_log::log(&action, audited);
         is_allowed
     }
 }
@@ -242,15 +240,6 @@ impl RequestAuthorizer {
 pub(crate) fn client_id_in(frame: &[u8]) -> Option<&[u8]> {
     let (length, rest) = frame.get(8..)?.split_first_chunk()?;
     rest.get(..usize::try_from(i16::from_be_bytes(*length)).ok()?)
-}
-
-/// Counts the results that are logged: a denial that only filters a list is no event for an operator.
-fn count_result(is_allowed: bool, audited: Audited) {
-    match (audited, is_allowed) {
-        (Audited::Both | Audited::Allowed, true) => ShardCounterKind::AuthorizationsAllowed.add(1),
-        (Audited::Both, false) => ShardCounterKind::AuthorizationsDenied.add(1),
-        (Audited::Allowed, false) | (Audited::Neither, _) => {}
-    }
 }
 
 impl AuthorizationContext {

@@ -11,6 +11,7 @@ use controller::acls::{
 use logging::levels::AUTHORIZER;
 use logging::rate_limit::LineLimit;
 use node::audit::{self, Activity, Client, Event, Outcome, Resource};
+use node::metrics::scalars::ShardCounterKind;
 use tracing::Level;
 
 use super::AuthorizationContext;
@@ -31,6 +32,7 @@ pub(super) enum Audited {
 
 /// A check and its result.
 pub(super) struct AuditedCheck<'a> {
+    pub context: &'a AuthorizationContext,
     pub operation: AclOperation,
     pub resource_type: ResourceType,
     pub pattern_type: &'static str,
@@ -47,20 +49,22 @@ pub(super) fn logs_allowed() -> bool {
     tracing::enabled!(target: AUTHORIZER, Level::DEBUG)
 }
 
-pub(super) fn log(context: &AuthorizationContext, action: &AuditedCheck<'_>, audited: Audited) {
-    let line = AuditLine { context, action };
-    match (action.is_allowed, audited) {
+/// Logs a check, and counts it unless it only filters a list: such a denial is no event for an operator.
+pub(super) fn log(line: &AuditedCheck<'_>, audited: Audited) {
+    match (line.is_allowed, audited) {
         (false, Audited::Both) => {
+            ShardCounterKind::AuthorizationsDenied.add(1);
             if audit::is_on() {
-                record_denial(context, action);
+                record_denial(line);
             }
             if tracing::enabled!(target: AUTHORIZER, Level::INFO)
-                && let Some(more) = DENIALS.due(context.principal.as_str())
+                && let Some(more) = DENIALS.due(line.context.principal.as_str())
             {
                 tracing::info!(target: AUTHORIZER, "{line}{more}");
             }
         }
         (true, Audited::Both | Audited::Allowed) => {
+            ShardCounterKind::AuthorizationsAllowed.add(1);
             tracing::debug!(target: AUTHORIZER, "{line}");
         }
         (false, Audited::Allowed) | (_, Audited::Neither) => {
@@ -91,7 +95,8 @@ impl ClientId {
     }
 }
 
-fn record_denial(context: &AuthorizationContext, action: &AuditedCheck<'_>) {
+fn record_denial(action: &AuditedCheck<'_>) {
+    let context = action.context;
     let (user, api) = (context.principal.as_str(), context.api.spec().name);
     let (operation, kind) = (action.operation, action.resource_type.name());
     let activity = match operation {
@@ -110,25 +115,22 @@ fn record_denial(context: &AuthorizationContext, action: &AuditedCheck<'_>) {
         | AclOperation::ClusterAction => Activity::Update,
     };
     let key = (user, context.address, api, operation, kind, action.name);
-    audit::minute::record_refusal(key, || Event {
-        client: Some(
-            Client::new(
-                user,
-                (context.address, 0).into(),
-                Some(&context.client_id.text()),
-            )
-            .into(),
-        ),
-        operation: api,
-        resource: Some(Resource::new(kind, action.name)),
-        outcome: Outcome::Failure("DENIED"),
-        ..Event::new(activity, "denied by the ACLs").with_details(operation.name())
+    audit::minute::record_refusal(key, || {
+        let (address, id) = ((context.address, 0).into(), context.client_id.text());
+        Event {
+            client: Some(Client::new(user, address, Some(&id)).into()),
+            operation: api,
+            resource: Some(Resource::new(kind, action.name)),
+            outcome: Outcome::Failure("DENIED"),
+            ..Event::new(activity, "denied by the ACLs").with_details(operation.name())
+        }
     });
 }
 
 /// Logs the search for a topic that the client may write to, as `AclAuthorizer` does.
 pub(super) fn log_any_topic(context: &AuthorizationContext, is_allowed: bool) {
     let action = AuditedCheck {
+        context,
         operation: AclOperation::Write,
         resource_type: ResourceType::Topic,
         pattern_type: "UNKNOWN",
@@ -137,45 +139,36 @@ pub(super) fn log_any_topic(context: &AuthorizationContext, is_allowed: bool) {
         is_allowed,
         decision: None,
     };
-    log(context, &action, Audited::Both);
+    log(&action, Audited::Both);
 }
 
-struct AuditLine<'a> {
-    context: &'a AuthorizationContext,
-    action: &'a AuditedCheck<'a>,
-}
-
-impl fmt::Display for AuditLine<'_> {
+impl fmt::Display for AuditedCheck<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let AuditLine { context, action } = self;
-        let result = if action.is_allowed {
-            "Allowed"
-        } else {
-            "Denied"
-        };
+        let context = self.context;
+        let result = if self.is_allowed { "Allowed" } else { "Denied" };
         write!(f, "Principal = {} is {result} ", context.principal)?;
         match context.kind {
             KraftOrZkAuthorizerKind::Standard => {
-                write!(f, "operation = {}", action.operation.constant_name())?
+                write!(f, "operation = {}", self.operation.constant_name())?
             }
             KraftOrZkAuthorizerKind::ZooKeeper => {
-                write!(f, "Operation = {}", action.operation.name())?
+                write!(f, "Operation = {}", self.operation.name())?
             }
         }
-        let (name, rest) = action
+        let (name, rest) = self
             .name
-            .split_at(action.name.floor_char_boundary(NAME_BYTES_MAX));
+            .split_at(self.name.floor_char_boundary(NAME_BYTES_MAX));
         write!(
             f,
             " from host = {} on resource = {}:{}:{name}{} for request = {} with resourceRefCount = {}",
             host_text(context.address),
-            action.resource_type.name(),
-            action.pattern_type,
+            self.resource_type.name(),
+            self.pattern_type,
             if rest.is_empty() { "" } else { "..." },
             context.api.spec().name,
-            action.references
+            self.references
         )?;
-        match (context.kind, action.decision) {
+        match (context.kind, self.decision) {
             (KraftOrZkAuthorizerKind::ZooKeeper, _) => Ok(()),
             (KraftOrZkAuthorizerKind::Standard, None) => f.write_str(" based on rule SuperUser"),
             (KraftOrZkAuthorizerKind::Standard, Some(decision)) => {
