@@ -12,7 +12,6 @@ use bytes::Bytes;
 use node::state::moved_producers::MovedProducerCountGuard;
 use protocol::api::ApiKey;
 
-use self::follower::ShardPreference;
 use self::producer::OwnerStreak;
 use crate::request::peek_api;
 use crate::shard::{Shard, ShardId};
@@ -41,11 +40,7 @@ impl ShardAffinity {
         }
         let owner = match peek_api(frame)? {
             ApiKey::Fetch => {
-                match follower::shard_affinity_of(frame, |key| shard.owner_if_placed(key)) {
-                    ShardPreference::Unknown => return None,
-                    ShardPreference::Any => shard.id,
-                    ShardPreference::Owner(owner) => owner,
-                }
+                follower::shard_affinity_of(frame, shard.id, |key| shard.owner_if_placed(key))?
             }
             _ if self.has_fetched => return None,
             ApiKey::Produce => return self.follow(shard, || producer::only_owner(frame, shard)),

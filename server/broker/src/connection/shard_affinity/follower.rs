@@ -19,32 +19,20 @@ use crate::shard::ShardId;
 /// The epoch of a fetch that names all partitions of its session.
 const FULL: i32 = 0;
 
-/// The shard that should serve a connection, as far as one of its requests shows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ShardPreference {
-    /// The request does not show it.
-    Unknown,
-    /// Any shard may serve the connection.
-    Any,
-    /// This shard owns most partitions of the connection.
-    Owner(ShardId),
-}
-
-/// Where the connection of the request in `frame` belongs. `owner_of` returns `None` for a partition of which the node
-/// has no replica.
+/// Where the connection of the request in `frame` belongs: `here` if any shard may serve it, and `None` if the request does
+/// not show it. `owner_of` returns `None` for a partition of which the node has no replica.
 pub fn shard_affinity_of(
     frame: &Bytes,
+    here: ShardId,
     owner_of: impl Fn(&TopicIdPartition) -> Option<ShardId>,
-) -> ShardPreference {
-    let Some(request) = peek_body(ApiKey::Fetch, frame, FetchRequest::decode) else {
-        return ShardPreference::Unknown;
-    };
+) -> Option<ShardId> {
+    let request = peek_body(ApiKey::Fetch, frame, FetchRequest::decode)?;
     // Versions below 15 do not have this field.
     if request.replica_state.replica_id < 0 {
-        return ShardPreference::Any;
+        return Some(here);
     }
     if request.session_epoch != FULL {
-        return ShardPreference::Unknown;
+        return None;
     }
     let mut counts: BTreeMap<ShardId, usize> = BTreeMap::new();
     for topic in request.topics.iter() {
@@ -57,10 +45,10 @@ pub fn shard_affinity_of(
     }
     let total: usize = counts.values().sum();
     match counts.into_iter().find(|(_, count)| *count > total / 2) {
-        Some((owner, _)) => ShardPreference::Owner(owner),
+        Some((owner, _)) => Some(owner),
         // A follower may learn of a new topic before its leader. It gets no session, and sends a full fetch again.
-        None if total == 0 => ShardPreference::Unknown,
-        None => ShardPreference::Any,
+        None if total == 0 => None,
+        None => Some(here),
     }
 }
 
@@ -73,12 +61,15 @@ mod tests {
 
     use super::*;
 
+    /// It owns no partition.
+    const HERE: ShardId = ShardId(3);
+
     /// The node has the partitions below 10, on three shards.
     fn owner_of(key: &TopicIdPartition) -> Option<ShardId> {
         (key.partition.0 < 10).then_some(ShardId(key.partition.0 as usize % 3))
     }
 
-    fn fetch(replica_id: i32, session_epoch: i32, partitions: &[i32]) -> ShardPreference {
+    fn fetch(replica_id: i32, session_epoch: i32, partitions: &[i32]) -> Option<ShardId> {
         let part = |partition: &i32| FetchPartition {
             partition: *partition,
             ..Default::default()
@@ -104,49 +95,35 @@ mod tests {
         let mut encoder = WireEncoder::new();
         header.encode(&mut encoder, 2).unwrap();
         request.encode(&mut encoder, 15).unwrap();
-        shard_affinity_of(&encoder.finish().bytes.into(), owner_of)
+        shard_affinity_of(&encoder.finish().bytes.into(), HERE, owner_of)
     }
 
     #[test]
     fn a_followers_connection_belongs_to_the_owner_of_most_of_its_partitions() {
-        let second = ShardPreference::Owner(ShardId(1));
+        let second = Some(ShardId(1));
         for partitions in [&[1][..], &[1, 7, 4], &[0, 1, 4], &[10, 11, 1]] {
             assert_eq!(fetch(2, FULL, partitions), second, "{partitions:?}");
         }
         for partitions in [&[0, 1][..], &[0, 1, 2, 4]] {
-            assert_eq!(fetch(2, FULL, partitions), ShardPreference::Any);
+            assert_eq!(fetch(2, FULL, partitions), Some(HERE));
         }
         for session_epoch in [FULL, -1, 5] {
-            assert_eq!(
-                fetch(-1, session_epoch, &[0]),
-                ShardPreference::Any,
-                "a consumer"
-            );
+            assert_eq!(fetch(-1, session_epoch, &[0]), Some(HERE), "a consumer");
         }
     }
 
     #[test]
     fn other_requests_do_not_show_where_a_connection_belongs() {
-        assert_eq!(
-            fetch(2, 5, &[0]),
-            ShardPreference::Unknown,
-            "part of a session"
-        );
+        assert_eq!(fetch(2, 5, &[0]), None, "part of a session");
         for partitions in [&[][..], &[10, 11]] {
-            assert_eq!(fetch(2, FULL, partitions), ShardPreference::Unknown);
+            assert_eq!(fetch(2, FULL, partitions), None);
         }
         let api_versions = Bytes::from_static(&[0, 18, 0, 3, 0, 0, 0, 1]);
+        assert_eq!(shard_affinity_of(&api_versions, HERE, owner_of), None);
         assert_eq!(
-            shard_affinity_of(&api_versions, owner_of),
-            ShardPreference::Unknown
+            shard_affinity_of(&Bytes::from_static(&[0, 1, 0, 17]), HERE, owner_of),
+            None
         );
-        assert_eq!(
-            shard_affinity_of(&Bytes::from_static(&[0, 1, 0, 17]), owner_of),
-            ShardPreference::Unknown
-        );
-        assert_eq!(
-            shard_affinity_of(&Bytes::new(), owner_of),
-            ShardPreference::Unknown
-        );
+        assert_eq!(shard_affinity_of(&Bytes::new(), HERE, owner_of), None);
     }
 }
