@@ -12,7 +12,6 @@ mod negotiate_versions;
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -85,8 +84,6 @@ struct BrokerConnectionState {
     /// Notified when a response has arrived.
     responded: LocalNotify,
     login: RefCell<Option<LoginState>>,
-    /// Gets the next response, during a login.
-    login_response: Cell<Option<OneshotSender<Bytes>>>,
     /// Why TLS or SASL failed.
     security_failure: RefCell<Option<String>>,
     is_closed: Cell<bool>,
@@ -96,7 +93,8 @@ struct BrokerConnectionState {
 }
 
 struct InFlightRequest {
-    correlation_id: i32,
+    /// `None` for a step of a login, which checks its response itself.
+    correlation_id: Option<i32>,
     frame: OneshotSender<Bytes>,
 }
 
@@ -195,7 +193,6 @@ impl BrokerConnection {
             in_flight: RefCell::default(),
             responded: LocalNotify::new(),
             login: RefCell::default(),
-            login_response: Cell::default(),
             security_failure: RefCell::default(),
             is_closed: Cell::new(false),
             ended: LocalNotify::new(),
@@ -235,7 +232,7 @@ impl BrokerConnection {
         shared.next_correlation_id.update(|id| id.wrapping_add(1));
         let (frame, response) = oneshot();
         let in_flight = InFlightRequest {
-            correlation_id,
+            correlation_id: Some(correlation_id),
             frame,
         };
         shared.in_flight.borrow_mut().push_back(in_flight);
@@ -380,10 +377,9 @@ impl BrokerConnectionState {
         self.ended.notify();
         self.transport.shutdown();
         self.in_flight.borrow_mut().clear();
-        self.login_response.set(None);
     }
 
-    async fn receive(&self) -> Result<Infallible, Disconnect> {
+    async fn receive(&self) -> Result<!, Disconnect> {
         let mut reader = FrameReader::of_responses();
         let mut frames = Vec::new();
         loop {
@@ -399,26 +395,20 @@ impl BrokerConnectionState {
     }
 
     fn on_response(&self, frame: Bytes) -> Result<(), Disconnect> {
-        if let Some(login) = self.login_response.take() {
-            login.send(frame);
-            return Ok(());
-        }
         self.responded.notify();
         let found = frame.first_chunk().copied().map(i32::from_be_bytes);
         let first = self.in_flight.borrow_mut().pop_front();
-        let first = first.filter(|first| Some(first.correlation_id) == found);
+        let first = first.filter(|it| it.correlation_id.is_none_or(|id| Some(id) == found));
         first.ok_or(Disconnect::Unexpected)?.frame.send(frame);
         Ok(())
     }
 
-    async fn send_queued(&self) -> Result<Infallible, Disconnect> {
+    async fn send_queued(&self) -> Result<!, Disconnect> {
         loop {
             while self.unsent.borrow().is_empty() {
                 self.queued.wait().await;
             }
-            if self.is_login_due() {
-                self.log_in_again().await?;
-            }
+            self.log_in_again_if_due().await?;
             self.transport.send_pieces(self.unsent.take()).await?;
         }
     }

@@ -12,7 +12,7 @@ use security::sasl::{
     SaslMechanismAndCredentials,
 };
 
-use super::{BrokerConnectionState, OutboundError};
+use super::{BrokerConnectionState, InFlightRequest, OutboundError};
 
 /// A login that has a lifetime.
 pub(super) struct LoginState {
@@ -32,23 +32,16 @@ impl BrokerConnectionState {
         self.exchange(client.clone(), begun).await
     }
 
-    /// Whether the login must be repeated before the next request.
-    pub(super) fn is_login_due(&self) -> bool {
-        let login = self.login.borrow();
-        login
-            .as_ref()
-            .is_some_and(|it| it.repeat_at <= ring::timer::now())
-    }
-
-    /// Waits for the responses to the requests that were sent, and repeats the login. The timeouts of the
+    /// If the login is due, waits for the responses to the requests that were sent, and repeats it. The timeouts of the
     /// requests that wait limit the time.
-    pub(super) async fn log_in_again(&self) -> Result<(), OutboundError> {
+    pub(super) async fn log_in_again_if_due(&self) -> Result<(), OutboundError> {
+        let is_due = |it: &mut LoginState| it.repeat_at <= ring::timer::now();
+        let Some(last) = self.login.borrow_mut().take_if(is_due) else {
+            return Ok(());
+        };
         while self.in_flight.borrow().len() > self.unsent.borrow().len() {
             self.responded.wait().await;
         }
-        let Some(last) = self.login.take() else {
-            return Ok(());
-        };
         let begun = SaslClientLoginStateMachine::reauthenticate(
             &last.client,
             &self.endpoint.host,
@@ -67,8 +60,12 @@ impl BrokerConnectionState {
             if self.is_closed.get() {
                 return Err(self.closed());
             }
-            let (sender, response) = oneshot();
-            self.login_response.set(Some(sender));
+            let (frame, response) = oneshot();
+            let step = InFlightRequest {
+                correlation_id: None,
+                frame,
+            };
+            self.in_flight.borrow_mut().push_front(step);
             let pieces = vec![Piece::Bytes(request.into())];
             // The lifetime begins when the broker gets the request, or later.
             let sent_at = ring::timer::now();
