@@ -34,6 +34,7 @@ pub async fn yield_between_steps(step: usize) {
 }
 
 /// Iterates over a request's topics and partitions.
+#[derive(Clone)]
 pub struct PartitionWalker<'a, T, P> {
     topics: WireArrayElementIter<'a, T>,
     partitions_of: fn(&T) -> LazilyDecodedWireArray<'a, P>,
@@ -62,6 +63,7 @@ impl<'a, T, P> PartitionWalker<'a, T, P> {
         mut shard_request: impl FnMut(Vec<S>) -> Q,
         mut write: impl FnMut(Step<T, (P, Result<A, ErrorCode>)>),
     ) where
+        Self: Clone,
         Q: ShardRequest<Response = Vec<Result<A, ErrorCode>>>,
     {
         let mut known = Ok(None);
@@ -106,16 +108,6 @@ impl<'a, T, P> PartitionWalker<'a, T, P> {
 
     pub fn is_done(&self) -> bool {
         self.partitions.is_none() && self.topics.len() == 0
-    }
-}
-
-impl<T, P> Clone for PartitionWalker<'_, T, P> {
-    fn clone(&self) -> Self {
-        PartitionWalker {
-            topics: self.topics.clone(),
-            partitions_of: self.partitions_of,
-            partitions: self.partitions.clone(),
-        }
     }
 }
 

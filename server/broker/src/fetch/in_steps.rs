@@ -3,6 +3,7 @@
 //! The partitions that exist are few, and are read as in other fetches. If a request has very many unknown ones, those get
 //! their errors directly from the request, and it gets no session.
 
+use std::mem::DropGuard;
 use std::rc::Rc;
 
 use node::metrics::topics::TopicCounterKind;
@@ -68,10 +69,11 @@ pub async fn handle(
     let params = FetchParams::of(&shard, &request, &body);
     let read_params = params.read.clone();
     let (done, result) = ring::event::oneshot();
-    let running = CancelOnDrop(fetches, session.number);
+    // The task is dropped when its connection ends.
+    let running = DropGuard::new(session.number, |it| fetches.cancel(it));
     fetches.start(&shard, session, params, Then::Return(done));
     let (mut session, waited) = result.await.expect("only this task cancels its fetch");
-    std::mem::forget(running);
+    DropGuard::dismiss(running);
     request.metrics.on_fetch_waited(waited);
     let Some(included) = response::select(&request, &mut session, &read_params) else {
         return response::withhold(&request, session);
@@ -96,15 +98,6 @@ pub async fn handle(
         partition_data(PartitionIndex(index), &mut failed, rest)
     };
     respond_in_order(&request, &body, topic_of, data_of).await
-}
-
-/// The task is dropped when its connection ends.
-struct CancelOnDrop<'a>(&'a Fetches, u64);
-
-impl Drop for CancelOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.cancel(self.1);
-    }
 }
 
 /// Whether too many partitions are unknown or forgotten at once. Those that the client may not read count as unknown, so

@@ -2,6 +2,7 @@
 //! The `log_writer` has a list of its own for its writes.
 
 use std::cell::RefCell;
+use std::mem::DropGuard;
 
 use node::TopicIdPartition;
 use slab::Slab;
@@ -13,7 +14,7 @@ thread_local! {
 }
 
 /// A partition's place among the watched ones.
-pub(super) struct Watch(usize);
+pub(super) type Watch = DropGuard<usize, fn(usize)>;
 
 /// The watched partitions. Each needs [`Partition::watch_if_waiting`] after its check.
 pub fn all() -> Vec<TopicIdPartition> {
@@ -23,7 +24,8 @@ pub fn all() -> Vec<TopicIdPartition> {
 impl Partition {
     /// Called when a flush or a write with a task of its own begins. All other deadlines follow from the end of a write.
     pub(super) fn watch_deadlines(&self) {
-        let add = || Watch(WATCHED.with_borrow_mut(|all| all.insert(self.key)));
+        let remove = |place| _ = WATCHED.try_with(|all| all.borrow_mut().remove(place));
+        let add = || Watch::new(WATCHED.with_borrow_mut(|all| all.insert(self.key)), remove);
         self.watch.borrow_mut().get_or_insert_with(add);
     }
 
@@ -37,11 +39,5 @@ impl Partition {
             true => drop(self.watch.take()),
             false => self.watch_deadlines(),
         }
-    }
-}
-
-impl Drop for Watch {
-    fn drop(&mut self) {
-        let _ = WATCHED.try_with(|all| all.borrow_mut().remove(self.0));
     }
 }

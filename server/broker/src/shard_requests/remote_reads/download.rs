@@ -163,10 +163,8 @@ impl RemoteLog {
         let state = self.store()?.log_state(&span.segment).await?;
         let producers = index_bytes::producers(&state.snapshot)?;
         let mut open = producers.iter().filter_map(|it| it.transaction_start);
-        match span.is_whole() && open.all(|start| start >= end) {
-            true => Ok(()),
-            false => Err(Failure::UnknownOutcome(span.end)),
-        }
+        let have_ended = span.is_whole() && open.all(|start| start >= end);
+        have_ended.ok_or(Failure::UnknownOutcome(span.end))
     }
 
     fn log_gap(&self, start: Offset, end: Offset) {

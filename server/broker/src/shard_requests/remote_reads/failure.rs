@@ -20,7 +20,7 @@ use crate::partition::Partition;
 pub(super) enum Failure {
     /// The replica was removed meanwhile, or its disk has failed.
     #[error("{}", .0.name())]
-    Replica(ErrorCode),
+    Replica(#[from] ErrorCode),
     #[error("the partition's segments are not loaded from __remote_log_metadata: {0}")]
     NotLoaded(String),
     #[error(
@@ -43,12 +43,6 @@ pub(super) enum Failure {
         "a ListOffsets request has timed out (remote.list.offsets.request.timeout.ms, or the client's limit)"
     )]
     TimedOut,
-}
-
-impl From<ErrorCode> for Failure {
-    fn from(code: ErrorCode) -> Failure {
-        Failure::Replica(code)
-    }
 }
 
 impl Failure {
