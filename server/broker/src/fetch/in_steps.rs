@@ -78,7 +78,7 @@ pub async fn handle(
     let Some(included) = response::select(&request, &mut session, &read_params) else {
         return response::withhold(&request, session);
     };
-    if !read_params.supports.batches {
+    if !read_params.supports_batches {
         convert_all(request.version(), &mut session).await;
     }
     if lists_all {

@@ -10,7 +10,7 @@ use protocol::messages::fetch::in_frame::FetchRequest;
 use crate::request::ApiRequest;
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::{
-    ClientFormats, FetchIsolation, FetchingReplica, FirstBatch, ReadParams,
+    FetchIsolation, FetchingReplica, FirstBatch, ReadParams,
 };
 use crate::shard_requests::readable_replicas::ReadableReplicas;
 
@@ -94,10 +94,8 @@ impl FetchParams {
                 broker_epoch: BrokerEpoch(epoch),
             }),
             replicas,
-            supports: ClientFormats {
-                batches: version >= FORMAT_2_SINCE,
-                zstd: version >= ZSTD_SINCE,
-            },
+            supports_batches: version >= FORMAT_2_SINCE,
+            supports_zstd: version >= ZSTD_SINCE,
             max_bytes,
             first_batch: match version {
                 ..WHOLE_FIRST_BATCH_SINCE => FirstBatch::Limited,

@@ -34,18 +34,6 @@ const LEADER_HINTS_SINCE: i16 = 16;
 /// The reads that are in a response, in its order: each with its place, its topic and its index.
 pub(super) type Included = Vec<(u64, u32, usize)>;
 
-pub(super) fn respond(
-    shard: &Shard,
-    request: &ApiRequest,
-    mut session: Box<Session>,
-    params: &ReadParams,
-) -> RequestOutcome {
-    match select(request, &mut session, params) {
-        Some(included) => write(shard, request, session, &included),
-        None => withhold(request, session),
-    }
-}
-
 /// Applies the byte limits. `None` if the records exceed `consumer_byte_rate`.
 pub(super) fn select(
     request: &ApiRequest,

@@ -8,10 +8,11 @@ use node::metrics::requests::DelayedFetchTime;
 use ring::event::OneshotSender;
 
 use super::params::FetchParams;
+use super::response::{select, withhold, write};
 use super::session::Session;
 use super::session_part::{PartId, ReadRequest, ReadResponse};
 use super::wait::{Demand, Order, PartRead, Step};
-use super::{Fetches, Row, response};
+use super::{Fetches, Row};
 use crate::partition::changes::News;
 use crate::request::ApiRequest;
 use crate::request::response_queue::{PendingResponse, ResponseQueue};
@@ -194,7 +195,11 @@ impl Fetch {
             Then::Return(task) => task.send((self.session, self.slept)),
             Then::Respond(request, pending) => {
                 request.metrics.on_fetch_waited(self.slept);
-                let respond = || response::respond(shard, &request, self.session, &self.params);
+                let mut session = self.session;
+                let respond = || match select(&request, &mut session, &self.params) {
+                    Some(included) => write(shard, &request, session, &included),
+                    None => withhold(&request, session),
+                };
                 pending.complete(request.quotas.measure(&shard.quotas, respond));
             }
         }

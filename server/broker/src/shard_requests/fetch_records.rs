@@ -79,15 +79,6 @@ pub enum FirstBatch {
     Limited,
 }
 
-/// The formats and codecs that a client supports, by the version of its request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ClientFormats {
-    /// Record batches. Other clients need down-conversion to older formats.
-    pub batches: bool,
-    /// Zstandard (KIP-110).
-    pub zstd: bool,
-}
-
 /// What applies to all partitions of a fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadParams {
@@ -97,7 +88,10 @@ pub struct ReadParams {
     pub follower: Option<FetchingReplica>,
     /// The replicas that may serve the fetch.
     pub replicas: ReadableReplicas,
-    pub supports: ClientFormats,
+    /// Whether the client supports record batches. Others need down-conversion to older formats.
+    pub supports_batches: bool,
+    /// Whether it supports Zstandard (KIP-110).
+    pub supports_zstd: bool,
     /// The byte limit of the response. Each partition is read as if it were the only one.
     pub max_bytes: usize,
     /// Whether each partition's first batch ignores the limits.
@@ -117,10 +111,10 @@ impl ReadParams {
     ) -> Result<Option<Box<ColdRead>>, ErrorCode> {
         self.check_role(partition, requested)?;
         let conversion = partition.conversion();
-        if conversion.needs_zstd && !self.supports.zstd {
+        if conversion.needs_zstd && !self.supports_zstd {
             return Err(ErrorCode::UnsupportedCompressionType);
         }
-        if !conversion.is_enabled && !self.supports.batches {
+        if !conversion.is_enabled && !self.supports_batches {
             return Err(ErrorCode::UnsupportedVersion);
         }
         set_bounds(result, partition, self.isolation)?;
