@@ -1,5 +1,5 @@
-//! Replicates the logs of partitions that this node follows. It has a few fetchers for each leader, whatever the number of
-//! shards. A fetcher has one connection, runs on one shard, and serves a fixed part of the shards (`fetcher_shard`).
+//! Replicates the logs of partitions that this node follows. The number of its fetchers has a limit for the node, whatever
+//! the number of shards. A fetcher has one connection, runs on one shard, and serves a fixed part of the shards (`fetcher_shard`).
 //! Replicas that a reassignment adds have further fetchers until they have caught up (`Source`).
 //!
 //! A fetcher (`fetch_loop`) knows only positions. The shard that owns a partition decides about its log (`replicas`), and
@@ -43,8 +43,10 @@ use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::services::PerShardService;
 use crate::shard::{Shard, ShardId};
 
-/// The fetchers for each leader, unless `num.replica.fetchers` is higher. A fetcher receives with one core at each end,
-/// so Kafka's default of 1 would limit a large node.
+/// The fetchers that a node divides among the other brokers. A fetcher receives with one core at each end, and one that
+/// serves several shards adds a message to each step of a fetch.
+const FETCHERS_OF_NODE: usize = 32;
+/// Each leader gets this many also in a large cluster. Kafka's default of 1 would limit a large node.
 const FETCHERS_MIN: usize = 4;
 
 /// What a fetcher fetches.
@@ -112,7 +114,8 @@ impl ReplicaFetcherManager {
             leader,
             is_for_added: partition.is_added_and_catching_up(),
         };
-        let fetchers = FETCHERS_MIN.max(shard.borrow_live().replication.fetchers);
+        let fetchers = fetchers_of_leader(shard.image().brokers().len());
+        let fetchers = fetchers.max(shard.borrow_live().replication.fetchers);
         let fetcher = fetcher_shard(shard.id, shard.count(), leader, fetchers);
         let replicas = (self.by_fetcher.borrow_mut().entry((source, fetcher)))
             .or_insert_with(|| Replicas::start(shard, source, fetcher))
@@ -134,6 +137,11 @@ impl ReplicaFetcherManager {
     }
 }
 
+/// The fetchers for each leader in a cluster of this size, unless `num.replica.fetchers` is higher.
+fn fetchers_of_leader(brokers: usize) -> usize {
+    (FETCHERS_OF_NODE / (brokers.max(2) - 1)).max(FETCHERS_MIN)
+}
+
 /// The shard that fetches from `leader` for `owner`. Shards whose numbers differ by a multiple of `fetchers` share a
 /// fetcher, and those for different leaders run on different ones of them. With few shards each has its own.
 fn fetcher_shard(owner: ShardId, shards: usize, leader: BrokerId, fetchers: usize) -> ShardId {
@@ -147,6 +155,12 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[test]
+    fn the_other_brokers_share_the_fetchers_of_a_node() {
+        let fetchers = [0, 2, 3, 5, 9, 100].map(fetchers_of_leader);
+        assert_eq!(fetchers, [32, 32, 16, 8, 4, 4]);
+    }
 
     #[test]
     fn a_leader_has_a_limited_number_of_fetchers_on_shards_of_its_own() {

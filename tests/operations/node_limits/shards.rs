@@ -1,5 +1,5 @@
 //! Counts what a node needs with 2, 16 and 64 shards. Only the shards' threads grow with them, and the messages to the
-//! shards that a request touches.
+//! shards that a request touches. A node has up to 32 fetchers, whatever its shards.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -177,11 +177,11 @@ fn connections_between_three_nodes() {
             }
             missing.is_empty().then_some(())
         });
-        let expected = 3 * 2 * shards.min(4) as usize;
+        let expected = 3 * 2 * shards.min(16) as usize;
         println!("{shards} shards: {} connections", connections(&cluster));
         reach_in_steps(
             POLL,
-            "a leader has up to four fetchers of each follower",
+            "a node has up to 32 fetchers",
             SOON,
             || (connections(&cluster) == expected).then_some(()),
         );

@@ -9,7 +9,7 @@ use super::{CLUSTER_WIDE, READ_ONLY, row};
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = &[
     row("num.replica.fetchers", Int, Some("1"), Any, CLUSTER_WIDE,
-        "Connections over which the node fetches from each leader: at least 4, and at most one for each shard. A change applies to a partition with its next leader epoch."),
+        "Connections over which the node fetches from each leader: at least 4, at least 32 divided by the number of other brokers, and at most one for each shard. A change applies to a partition with its next leader epoch."),
     row("num.replica.alter.log.dirs.threads", Int, None, Any, READ_ONLY,
         "Logs that move between directories at the same time; one for each directory if not set."),
     row("replica.lag.time.max.ms", Long, Some("30000"), Any, READ_ONLY,
