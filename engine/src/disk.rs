@@ -27,7 +27,7 @@ pub(crate) use syncs::{
     open_direct, open_for_synced_writes, sync_all, sync_data, sync_data_async, sync_file_system,
 };
 
-use crate::disk::error::{DiskError, path_of};
+use crate::disk::error::{DiskError, if_found, path_of};
 use crate::disk::reserves::retry;
 use ring::MappedFile;
 use ring::buffer::PooledBuffer;
@@ -210,10 +210,7 @@ pub(crate) fn resolve(path: &Path) -> io::Result<PathBuf> {
 /// Whether the path exists and is a directory.
 #[track_caller]
 pub(crate) fn is_directory(path: &Path) -> io::Result<bool> {
-    match metadata(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        found => found.map(|found| found.is_dir()),
-    }
+    Ok(if_found(metadata(path))?.is_some_and(|found| found.is_dir()))
 }
 
 /// The link to a block device.
@@ -236,10 +233,7 @@ pub(crate) fn target_of_link(path: &Path) -> io::Result<Option<PathBuf>> {
 
 #[track_caller]
 pub(crate) fn exists(path: &Path) -> io::Result<bool> {
-    match metadata(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        found => found.map(|_| true),
-    }
+    Ok(if_found(metadata(path))?.is_some())
 }
 
 #[track_caller]

@@ -20,6 +20,7 @@ pub(crate) mod tail;
 pub(crate) mod unsynced;
 
 use crate::disk;
+use crate::disk::error::if_found;
 use crate::index::entry::{IndexedPositionWithOffsetBounds, floor, relative_to_search};
 use crate::index::mapped::MappedIndex;
 use crate::index::repair;
@@ -416,11 +417,8 @@ impl PendingLogRead {
 /// segment, which is slower.
 fn map_index(index: &MappedIndex, path: &Path) -> io::Result<()> {
     index.load();
-    let mapped = match index.map::<crate::index::entry::OffsetIndexEntry>(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        mapped => mapped?,
-    };
-    if mapped.is_none() {
+    let mapped = if_found(index.map::<crate::index::entry::OffsetIndexEntry>(path))?;
+    if mapped.flatten().is_none() {
         tracing::warn!(index = %path.display(), "an index is damaged; reading without it");
         index.set_rebuilt(Vec::new());
     }

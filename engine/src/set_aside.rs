@@ -22,6 +22,7 @@ use crate::directory::partition_files;
 use crate::directory::partition_name::TopicPartition;
 use crate::disk;
 use crate::disk::atomic_file::BESIDE;
+use crate::disk::error::if_found;
 use crate::verify::Segment;
 use crate::verify::layout::{self, name_of};
 use protocol::ids::{Offset, TimestampMs, Uuid};
@@ -69,7 +70,7 @@ impl Cause {
 }
 
 impl SetAsideFile {
-    /// `None` if no such file has this name, or it has been removed.
+    /// `None` if no such file has this name, or it has been removed. Operators remove these files at any time.
     pub fn at(path: &Path) -> io::Result<Option<Self>> {
         let Some((first, cut_at, cause)) = parse(name_of(path)) else {
             return Ok(None);
@@ -130,12 +131,4 @@ fn parse(name: &str) -> Option<(Offset, TimestampMs, Cause)> {
 /// The name of a copy until it is complete.
 fn unfinished(directory: &Path) -> PathBuf {
     directory.join(format!("copy{BESIDE}"))
-}
-
-/// Operators remove these files at any time.
-fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
-    match result {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        result => result.map(Some),
-    }
 }

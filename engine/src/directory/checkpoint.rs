@@ -7,7 +7,7 @@ use crate::directory::partition_files;
 use crate::directory::partition_name::TopicPartition;
 use crate::disk;
 use crate::disk::atomic_file;
-use crate::disk::error::invalid_file;
+use crate::disk::error::{if_found, invalid_file};
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
 use std::collections::HashMap;
 use std::fmt::Write;
@@ -68,22 +68,17 @@ fn parse_epoch(words: &[&str]) -> Option<EpochStart> {
 /// The entries of a `leader-epoch-checkpoint`; `None` if it is damaged, or empty after a crash. The
 /// epochs can then be read from the batches.
 pub(crate) fn read_sound_epochs(path: &Path) -> io::Result<Option<Vec<EpochStart>>> {
-    let damaged = |why: &str| {
-        tracing::warn!(file = %path.display(), why, "rebuilding a damaged leader epoch checkpoint from the batches");
-        Ok(None)
-    };
     match read_epochs(path) {
         // No warning: Kafka leaves the file empty for a follower without records.
-        Ok(entries) if entries.is_empty() && is_empty_file(path)? => Ok(None),
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => damaged(&error.to_string()),
+        Ok(entries) if entries.is_empty() => {
+            let found = if_found(disk::metadata(path))?;
+            Ok(found.is_none_or(|it| it.len() > 0).then_some(entries))
+        }
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            tracing::warn!(file = %path.display(), why = error.to_string(), "rebuilding a damaged leader epoch checkpoint from the batches");
+            Ok(None)
+        }
         read => read.map(Some),
-    }
-}
-
-fn is_empty_file(path: &Path) -> io::Result<bool> {
-    match disk::metadata(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        found => found.map(|found| found.len() == 0),
     }
 }
 

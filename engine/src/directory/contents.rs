@@ -6,6 +6,7 @@ use crate::directory::meta_properties::MetaProperties;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::directory::{METADATA_TOPIC, lock, meta_properties};
 use crate::disk;
+use crate::disk::error::if_found;
 use crate::metadata_log_files::integrity::{self, MetadataLogIntegrity};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -42,9 +43,8 @@ pub struct LogDirectoryContentsSummary {
 impl LogDirectoryContentsSummary {
     /// Inspects a path; `None` if it does not exist.
     pub fn read(path: &Path) -> io::Result<Option<Self>> {
-        let names = match names_in(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            listed => listed?,
+        let Some(names) = if_found(names_in(path))? else {
+            return Ok(None);
         };
         let mut partitions = Vec::new();
         for name in names {

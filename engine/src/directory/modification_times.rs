@@ -7,6 +7,7 @@
 use crate::directory::partition_name::TopicPartition;
 use crate::directory::{LogDirectory, METADATA_TOPIC};
 use crate::disk;
+use crate::disk::error::if_found;
 use crate::open::leftover_files;
 use crate::segment::file_name::{self, SegmentFileKind, SegmentFileStage};
 use crate::segment::sealed::modified;
@@ -51,12 +52,8 @@ impl LogDirectory {
         let log = self.directory_of(&TopicPartition::new(METADATA_TOPIC, PartitionIndex(0)));
         let mut header = [0; BATCH_OVERHEAD];
         let first = disk::open_to_read(&file_name::path(&log, Offset::ZERO, SegmentFileKind::Log));
-        match first.and_then(|file| disk::read_at(&file, &mut header, 0)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            read => {
-                let header = BatchHeader::parse(&header[..read?]).ok();
-                Ok(header.map(|header| header.max_timestamp))
-            }
-        }
+        let read = if_found(first.and_then(|file| disk::read_at(&file, &mut header, 0)))?;
+        let header = read.and_then(|bytes| BatchHeader::parse(&header[..bytes]).ok());
+        Ok(header.map(|header| header.max_timestamp))
     }
 }

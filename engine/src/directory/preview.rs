@@ -4,6 +4,7 @@
 
 use crate::directory::contents::names_in;
 use crate::directory::{LOG_STARTS, METADATA_TOPIC, checkpoint};
+use crate::disk::error::if_valid;
 use crate::metadata_log_files::snapshot::{self, MetadataSnapshotId};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
 use crate::tiered::remote_part;
@@ -47,10 +48,7 @@ pub fn read_batches(
             }
             ControlFlow::Continue(())
         });
-        match read {
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => {}
-            read => read?,
-        }
+        if_valid(read)?;
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Reads the marker of a clean shutdown, `.kafka_cleanshutdown`. Blocking.
 
 use crate::disk::atomic_file;
+use crate::disk::error::if_valid;
 use protocol::ids::BrokerEpoch;
 use std::io;
 use std::path::Path;
@@ -8,11 +9,8 @@ use std::path::Path;
 /// Whether the marker of a clean shutdown exists, and the broker epoch in it. A damaged marker
 /// counts, without the epoch.
 pub(crate) fn read(path: &Path) -> io::Result<(bool, Option<BrokerEpoch>)> {
-    let text = match atomic_file::read(path) {
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => String::from("?"),
-        Err(error) => return Err(error),
-        Ok(Some(text)) => text,
-        Ok(None) => return Ok((false, None)),
+    let Some(text) = if_valid(atomic_file::read(path))?.unwrap_or(Some("?".to_owned())) else {
+        return Ok((false, None));
     };
     let epoch = broker_epoch_in(&text);
     if epoch.is_none() && !text.is_empty() {

@@ -13,6 +13,7 @@ use crate::directory::{
 };
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
+use crate::disk::error::if_found;
 use protocol::ids::{PartitionIndex, Uuid};
 use std::ffi::OsString;
 use std::fs::DirEntry;
@@ -110,9 +111,8 @@ impl LogDirectory {
     ) -> io::Result<()> {
         let name = partition.new_directory_name(PartitionDirectoryKind::Stray);
         let (from, mut to) = (self.directory_of(partition), self.path().join(name));
-        match disk::target_of_link(&from) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            found => drop(found?),
+        if if_found(disk::target_of_link(&from))?.is_none() {
+            return Ok(());
         }
         let entries = disk::list(self.path())?;
         let names: Vec<_> = entries.iter().map(DirEntry::file_name).collect();

@@ -4,7 +4,7 @@
 //! Blocking system calls: for start-up and `ring::offload`.
 
 use crate::disk;
-use crate::disk::error::invalid_file;
+use crate::disk::error::{if_found, invalid_file};
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -66,10 +66,7 @@ pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
 
 /// The file's content; `None` if it does not exist.
 pub(crate) fn read_bytes(path: &Path) -> io::Result<Option<Vec<u8>>> {
-    match disk::read(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        content => content.map(Some),
-    }
+    if_found(disk::read(path))
 }
 
 /// The file's text, without the byte-order mark that editors may add.
@@ -85,10 +82,7 @@ pub(crate) fn read(path: &Path) -> io::Result<Option<String>> {
 
 /// Removes a file if it exists.
 pub(crate) fn remove(path: &Path) -> io::Result<()> {
-    match disk::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
+    if_found(disk::remove_file(path)).map(drop)
 }
 
 #[cfg(test)]

@@ -78,6 +78,23 @@ pub(crate) fn invalid_file(path: &Path, what: impl std::fmt::Display) -> io::Err
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 
+/// `None` if the file or directory does not exist.
+pub(crate) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    unless(io::ErrorKind::NotFound, result)
+}
+
+/// `None` if the content of the file is damaged. A failed read stays an error.
+pub(crate) fn if_valid<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    unless(io::ErrorKind::InvalidData, result)
+}
+
+fn unless<T>(kind: io::ErrorKind, result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == kind => Ok(None),
+        result => result.map(Some),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

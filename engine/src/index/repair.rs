@@ -9,6 +9,7 @@
 //! beginning of the segment.
 
 use crate::disk;
+use crate::disk::error::if_valid;
 use crate::index::entry::{
     IndexEntry, IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, is_valid,
     relative,
@@ -89,13 +90,8 @@ impl<F: AsFd> SegmentReaderForIndexValidation<F> {
             // in a row.
             is_second || batch.header.is_some()
         });
-        match walked {
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(false),
-            Err(error) => Err(error),
-            Ok(_) => {
-                Ok(first.is_some_and(|b| floor.is_confirmed_by(b.last_offset, self.base_offset)))
-            }
-        }
+        let first = if_valid(walked)?.and(first);
+        Ok(first.is_some_and(|b| floor.is_confirmed_by(b.last_offset, self.base_offset)))
     }
 
     /// Whether the batch with a time entry's offset has its timestamp; `start` is at or before it.
@@ -105,24 +101,14 @@ impl<F: AsFd> SegmentReaderForIndexValidation<F> {
         start: Position,
     ) -> io::Result<bool> {
         let offset = self.base_offset + i64::from(entry.relative_offset);
-        let found = self.find(start, |b| b.last_offset >= offset)?;
-        Ok(found.is_some_and(|b| {
+        let found = find_blocking(&self.file, BatchHeaderWalk::new(start, self.end), |b| {
+            b.last_offset >= offset
+        });
+        Ok(if_valid(found)?.flatten().is_some_and(|b| {
             let begins = b.header.map_or(b.last_offset, |header| header.base_offset);
             // For old formats, the start of a message set is unknown.
             (begins <= offset || b.header.is_none()) && b.max_timestamp == entry.timestamp
         }))
-    }
-
-    /// The first batch from a position on that `wanted` accepts.
-    fn find(
-        &self,
-        from: Position,
-        wanted: impl FnMut(&BatchLocation) -> bool,
-    ) -> io::Result<Option<BatchLocation>> {
-        match find_blocking(&self.file, BatchHeaderWalk::new(from, self.end), wanted) {
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(None),
-            found => found,
-        }
     }
 
     /// Builds the content of both indexes from the batch headers.

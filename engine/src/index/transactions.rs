@@ -7,6 +7,7 @@
 //! entries with the batches.
 
 use crate::disk;
+use crate::disk::error::if_found;
 use crate::log::Log;
 use crate::producers::table::{CompletedTransaction, ProducerStateTable};
 use crate::segment::file_name;
@@ -237,10 +238,7 @@ pub(crate) fn is_ordered(content: &[u8], base_offset: Offset) -> bool {
 
 /// Removes the transactions that ended at or after `target`, and returns the new length.
 pub(crate) fn truncate(path: &Path, target: Offset) -> io::Result<usize> {
-    let content = match disk::read(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
-        content => content?,
-    };
+    let content = if_found(disk::read(path))?.unwrap_or_default();
     let entries = TxnIndexEntry::decode_all(&content);
     let kept = entries.take_while(|it| it.last_offset < target).count() * ENTRY_BYTES;
     if kept < content.len() {

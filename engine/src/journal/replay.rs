@@ -17,6 +17,7 @@ use crate::directory::meta_properties::{self, JournalMark, MetaProperties};
 use crate::directory::partition_files::INCOMPLETE;
 use crate::directory::{CLEAN_SHUTDOWN, RECOVERY_POINTS, checkpoint};
 use crate::disk::atomic_file;
+use crate::disk::error::if_valid;
 use crate::lost_end::{self, LostEnd};
 use crate::repair::Lock;
 use crate::segment::file_name::SegmentFileName;
@@ -451,11 +452,8 @@ fn sync_segments(directory: &Path, marked: &[Marked]) -> io::Result<()> {
 /// Recovery checks no CRC below a recovery point, which may have relied on a journal. That point also shows what existed.
 fn lower_recovery_points(directory: &Path, losses: &mut [Loss]) -> io::Result<()> {
     let path = directory.join(RECOVERY_POINTS);
-    let mut points = match checkpoint::read_offsets(&path) {
-        // A start ignores it.
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => return Ok(()),
-        points => points?,
-    };
+    // A start ignores a damaged checkpoint.
+    let mut points = if_valid(checkpoint::read_offsets(&path))?.unwrap_or_default();
     let mut is_changed = false;
     for loss in losses {
         if let Some((partition, _)) = TopicPartition::from_directory_name(name_of(&loss.path))

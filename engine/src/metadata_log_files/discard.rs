@@ -1,5 +1,6 @@
 //! Leaves a voter with an empty metadata log, which it fetches again. Blocking.
 
+use crate::disk::error::if_valid;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -40,12 +41,10 @@ pub fn move_aside(log_dir: &Path, now_ms: i64) -> io::Result<PathBuf> {
 /// By them the empty log would look damaged, or begin where the old one did.
 fn remove_checkpoints(log_dir: &Path) -> io::Result<()> {
     for file in CHECKPOINTS.map(|name| log_dir.join(name)) {
-        let mut offsets = match checkpoint::read_offsets(&file) {
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => continue,
-            read => Vec::from_iter(read?),
-        };
-        offsets.retain(|(partition, _)| &*partition.topic != METADATA_TOPIC);
-        checkpoint::write_offsets(&file, &offsets)?;
+        if let Some(mut offsets) = if_valid(checkpoint::read_offsets(&file))? {
+            offsets.retain(|partition, _| &*partition.topic != METADATA_TOPIC);
+            checkpoint::write_offsets(&file, &Vec::from_iter(offsets))?;
+        }
     }
     Ok(())
 }

@@ -7,6 +7,7 @@
 
 use crate::directory::{METADATA_TOPIC, RECOVERY_POINTS, checkpoint};
 use crate::disk;
+use crate::disk::error::if_valid;
 use crate::metadata_log_files::snapshot::MetadataSnapshotId;
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
 use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
@@ -82,11 +83,8 @@ pub(crate) fn check(log_directory: &Path) -> io::Result<MetadataLogIntegrity> {
 /// Records up to here were synced.
 fn known_end(log_directory: &Path) -> io::Result<Offset> {
     let points = checkpoint::read_offsets(&log_directory.join(RECOVERY_POINTS));
-    let points = match points {
-        // A damaged checkpoint says nothing.
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => return Ok(Offset::ZERO),
-        points => points?,
-    };
+    // A damaged checkpoint says nothing.
+    let points = if_valid(points)?.unwrap_or_default();
     let metadata = points
         .iter()
         .find(|(partition, _)| &*partition.topic == METADATA_TOPIC);

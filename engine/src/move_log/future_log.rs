@@ -18,6 +18,7 @@ use crate::directory::{
 };
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
+use crate::disk::error::if_valid;
 use crate::log::Log;
 use crate::open::error::LogOpenError;
 use crate::read::log_slice::LogSlice;
@@ -142,9 +143,8 @@ impl LogDirectory {
         change: impl FnOnce(&mut HashMap<TopicPartition, Offset>) -> bool,
     ) -> io::Result<()> {
         let path = self.path().join(file);
-        let mut offsets = match checkpoint::read_offsets(&path) {
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => return Ok(()),
-            read => read?,
+        let Some(mut offsets) = if_valid(checkpoint::read_offsets(&path))? else {
+            return Ok(());
         };
         if !change(&mut offsets) {
             return Ok(());

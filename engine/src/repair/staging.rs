@@ -7,6 +7,7 @@ use crate::directory::LogDirectoryError;
 use crate::directory::lock::{self, LogDirectoryLock, LogDirectoryLockError};
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
+use crate::disk::error::if_found;
 use crate::verify::layout::{list, name_of};
 use std::collections::BTreeSet;
 use std::fs::{File, Metadata};
@@ -184,8 +185,5 @@ fn settle(path: &Path, access: &Metadata) -> io::Result<()> {
 }
 
 fn remove(path: &Path) -> io::Result<()> {
-    match disk::remove_tree(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
-    }
+    if_found(disk::remove_tree(path)).map(drop)
 }

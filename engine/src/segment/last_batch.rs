@@ -3,6 +3,7 @@
 //! Blocking. Damage is reported as `None`, so that the caller can repair it; read failures are
 //! errors.
 
+use crate::disk::error::if_valid;
 use crate::index::entry::{OffsetIndexEntry, relative};
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use protocol::ids::{Offset, Position, TimestampMs};
@@ -46,8 +47,7 @@ pub(crate) fn first_timestamp(
 /// Returns `None` if the data is damaged, and an error if it could not be read.
 fn unless_damaged<T>(walked: io::Result<T>) -> io::Result<Option<T>> {
     match walked {
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(None),
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
-        walked => walked.map(Some),
+        walked => if_valid(walked),
     }
 }

@@ -9,6 +9,7 @@ use crate::append::reserve_blocks;
 use crate::directory::partition_files;
 use crate::disk;
 use crate::disk::atomic_file;
+use crate::disk::error::if_found;
 use crate::segment::file_name::SegmentFileStage::{Current, Deleted};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, path_at_stage};
 use crate::segment::sealed::SealedSegment;
@@ -107,27 +108,20 @@ impl DelayedFileRemoval {
 
     /// Removes the files at once, on the calling thread.
     pub fn run_blocking(self) {
-        let (path, removed) = match self.what {
+        let failed = |path: PathBuf, removed| Some((path, if_found(removed).err()?));
+        let failure = match self.what {
             FilesOrDirectoryToRemove::Directory(path) => {
-                let removed = remove_partition(&path);
-                (path, removed)
+                failed(path.clone(), remove_partition(&path))
             }
             FilesOrDirectoryToRemove::Files(files) => {
-                let mut last = (PathBuf::new(), Ok(()));
-                for path in files {
-                    let removed = atomic_file::remove(&path);
-                    if removed.is_err() {
-                        last = (path, removed);
-                    }
-                }
-                last
+                let failures = files
+                    .iter()
+                    .filter_map(|it| failed(it.clone(), atomic_file::remove(it)));
+                failures.reduce(|_, later| later)
             }
         };
-        match removed {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!(path = %path.display(), %error, "cannot remove a deleted log or segment; the next start will retry");
-            }
-            _ => {}
+        if let Some((path, error)) = failure {
+            tracing::warn!(path = %path.display(), %error, "cannot remove a deleted log or segment; the next start will retry");
         }
     }
 }
@@ -139,10 +133,7 @@ fn remove_partition(directory: &Path) -> io::Result<()> {
         return disk::remove_tree(directory);
     };
     if disk::exists(&target)? {
-        match disk::remove_tree(&target.join(set_aside::DIRECTORY)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            removed => removed?,
-        }
+        if_found(disk::remove_tree(&target.join(set_aside::DIRECTORY)))?;
         for entry in disk::list(&target)? {
             if entry.file_name().to_str().is_some_and(is_of_log) {
                 disk::remove_file(&entry.path())?;
@@ -238,10 +229,8 @@ fn rename_all(
     for kind in kinds {
         let path = |stage| path_at_stage(directory, base_offset, *kind, stage);
         let deleted = path(Deleted(number));
-        match disk::rename(&path(Current), &deleted) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            Err(_) => {}
-            Ok(()) => renamed.push(deleted),
+        if if_found(disk::rename(&path(Current), &deleted))?.is_some() {
+            renamed.push(deleted);
         }
     }
     Ok(renamed)

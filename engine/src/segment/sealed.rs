@@ -6,7 +6,7 @@
 
 use crate::append::reservation::Reservation;
 use crate::disk;
-use crate::disk::error::DiskError;
+use crate::disk::error::{DiskError, if_found};
 use crate::index::entry::{
     IndexEntry, IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, floor,
     relative_to_search,
@@ -451,10 +451,7 @@ impl SealedSegment {
             return Ok(Some(entries));
         }
         let file = self.open_with_free_descriptor(kind, open_files::of_process());
-        match file.and_then(|file| index.map_file::<E>(&file)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            mapped => mapped,
-        }
+        Ok(if_found(file.and_then(|file| index.map_file::<E>(&file)))?.flatten())
     }
 }
 

@@ -4,11 +4,12 @@
 //! Compaction never sees these files, so they would keep the values of deleted keys for ever. Those of a compacted topic
 //! therefore go after a fixed time.
 
-use super::{DIRECTORY, SetAsideFile, if_found, list};
+use super::{DIRECTORY, SetAsideFile, list};
 use crate::config::LogConfig;
 use crate::directory::health::LogDirectoryHealth;
 use crate::directory::partition_name::TopicPartition;
 use crate::disk::atomic_file;
+use crate::disk::error::if_found;
 use crate::log::Log;
 use crate::verify::Reader;
 use protocol::ids::{Offset, TimestampMs};

@@ -3,10 +3,11 @@
 //! Only the first check looks at every partition. The lock is never held during a system call, so shards may take it.
 
 use super::expiry::Extent;
-use super::{Cause, DIRECTORY, SetAsideFile, if_found, list, unfinished};
+use super::{Cause, DIRECTORY, SetAsideFile, list, unfinished};
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::directory::space::DiskSpace;
 use crate::disk::atomic_file;
+use crate::disk::error::if_found;
 use crate::segment::sealed::modified;
 use crate::verify::layout::{self, name_of};
 use protocol::ids::TimestampMs;

@@ -2,9 +2,10 @@
 //!
 //! The exchange of the two logs does that while writers wait, so a move runs it once before.
 
-use super::{DIRECTORY, if_found, keep, list};
+use super::{DIRECTORY, keep, list};
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
+use crate::disk::error::if_found;
 use crate::log::Log;
 use crate::verify::layout::name_of;
 use std::io;

@@ -2,6 +2,7 @@
 //! batches, and its remote epochs and its start from what the caller has found in the metadata of the segments.
 
 use crate::directory::checkpoint::EpochStart;
+use crate::disk::error::if_valid;
 use crate::log::Log;
 use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
 use protocol::ids::{LeaderEpoch, Offset, Position};
@@ -40,11 +41,8 @@ impl Log {
     /// The last step of opening a tiered log whose checkpoint had `stored`. Epochs that only the batches show are
     /// written at once, since retention may delete those before the next append. Blocking.
     pub(crate) fn complete_local_epochs(&mut self, stored: &[EpochStart]) -> io::Result<()> {
-        let earlier = match self.unlisted_local_epochs() {
-            // Damage is left to `repair`.
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => Vec::new(),
-            read => read?,
-        };
+        // Damage is left to `repair`.
+        let earlier = if_valid(self.unlisted_local_epochs())?.unwrap_or_default();
         if self.prepend_epochs(&earlier) || self.epochs.latest() > stored.last().map(|it| it.epoch)
         {
             self.store_epochs()?;

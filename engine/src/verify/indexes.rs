@@ -4,6 +4,7 @@
 
 use super::{Batch, Finding, Kind, Segment};
 use crate::disk;
+use crate::disk::error::if_found;
 use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
 use crate::segment::file_name::SegmentFileKind::{self, OffsetIndex, TimeIndex};
 use protocol::ids::{Offset, TimestampMs};
@@ -129,10 +130,7 @@ impl<'a> Indexes<'a> {
 
 impl<E: IndexEntry> Entries<E> {
     fn read(segment: &Segment, kind: SegmentFileKind) -> io::Result<Self> {
-        let content = match read_until_zeroes(&segment.file(kind)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            read => Some(read?),
-        };
+        let content = if_found(read_until_zeroes(&segment.file(kind)))?;
         let is_missing = content.is_none();
         let (mut bytes, length) = content.unwrap_or_default();
         // Kafka fills the indexes of the active segment with zeroes. The first entry may consist of zeroes itself.

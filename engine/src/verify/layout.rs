@@ -5,6 +5,7 @@ use super::log_dir::LogDir;
 use super::{Finding, listed};
 use crate::compact::batch_list::Section;
 use crate::directory::partition_files;
+use crate::disk::error::if_found;
 use crate::index::entry::RELATIVE_OFFSET_MAX;
 use crate::journal::format::Marker;
 use crate::segment::file_name::{self, SegmentFileKind, SegmentFileName, SegmentFileStage};
@@ -108,11 +109,7 @@ impl Selection {
         let log_dir = Arc::new(LogDir::read(path, journals)?);
         let mut partitions: Vec<_> = partitions_in(path)?
             .iter()
-            .map(|it| Partition::read(it, log_dir.clone()))
-            .filter(|it| {
-                !it.as_ref()
-                    .is_err_and(|it| it.kind() == io::ErrorKind::NotFound)
-            })
+            .filter_map(|it| if_found(Partition::read(it, log_dir.clone())).transpose())
             .collect();
         let of_journals = log_dir.journals.of_directory(path).unwrap_or_else(|error| {
             partitions.push(Err(error));
@@ -431,10 +428,7 @@ pub(crate) fn refusal(path: &Path, why: &str) -> io::Error {
 }
 
 fn size_of(path: &Path) -> io::Result<Option<u64>> {
-    match disk::metadata(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        found => Ok(Some(found?.len())),
-    }
+    Ok(if_found(disk::metadata(path))?.map(|it| it.len()))
 }
 
 fn parent(path: &Path) -> PathBuf {

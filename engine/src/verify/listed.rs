@@ -4,6 +4,7 @@ use super::log_dir::unless_invalid;
 use super::{Batch, Finding, Kind, Segment};
 use crate::compact::batch_list::{self, Section};
 use crate::disk;
+use crate::disk::error::if_found;
 use protocol::ids::Offset;
 use std::collections::HashMap;
 use std::io;
@@ -29,10 +30,7 @@ pub(super) fn assign(
     findings: &mut Vec<Finding>,
 ) -> io::Result<()> {
     let path = directory.join(batch_list::FILE);
-    let read = match batch_list::read(&path) {
-        Err(error) if error.kind() == NotFound => return Ok(()),
-        read => read.map(Some),
-    };
+    let read = if_found(batch_list::read(&path));
     let list = unless_invalid(read, Kind::Index, &path, findings)?;
     let Some(list) = list.filter(|it| it.cleaned_to == cleaned_to) else {
         return Ok(());

@@ -3,6 +3,7 @@
 
 use super::Partition;
 use crate::directory::{checkpoint, partition_files};
+use crate::disk::error::if_valid;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::producers::table::ProducerStateTable;
 use crate::tiered::snapshots;
@@ -19,10 +20,8 @@ impl Partition {
 
     /// The epochs before the local start. A broker takes lost ones from the metadata of the remote segments.
     pub(crate) fn remote_epochs(&self) -> io::Result<LeaderEpochCache> {
-        let mut stored = match checkpoint::read_epochs(&self.path.join(partition_files::EPOCHS)) {
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => Vec::new(),
-            read => read?,
-        };
+        let stored = checkpoint::read_epochs(&self.path.join(partition_files::EPOCHS));
+        let mut stored = if_valid(stored)?.unwrap_or_default();
         stored.retain(|it| self.has_remote_part() && it.start_offset < self.start());
         Ok(LeaderEpochCache::from_checkpoint(&stored))
     }

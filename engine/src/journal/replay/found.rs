@@ -3,6 +3,7 @@
 use super::contents::Contents;
 use crate::directory::METADATA_TOPIC;
 use crate::disk::atomic_file;
+use crate::disk::error::if_valid;
 use crate::journal::format::{JournalId, Marker};
 use crate::verify::layout::{list, name_of, partitions_in};
 use crate::{PartitionDirectoryKind, TopicPartition, disk};
@@ -126,11 +127,8 @@ fn marked_in(directory: &Path) -> io::Result<Vec<Marked>> {
     let mut marked = Vec::new();
     for directory in logs_in(directory)? {
         for marker in markers_in(&directory)? {
-            let text = match atomic_file::read(&directory.join(marker.to_string())) {
-                Err(error) if error.kind() == io::ErrorKind::InvalidData => None,
-                text => text?,
-            };
-            let text = text.unwrap_or_default();
+            let text = if_valid(atomic_file::read(&directory.join(marker.to_string())))?;
+            let text = text.flatten().unwrap_or_default();
             marked.push(Marked {
                 directory: directory.clone(),
                 marker,

@@ -5,6 +5,7 @@
 use super::found::Marked;
 use super::{Loss, Mode};
 use crate::directory::partition_files::read_topic_id;
+use crate::disk::error::{if_found, if_valid};
 use crate::journal::Durability;
 use crate::journal::format::Entry;
 use crate::open::leftover_files;
@@ -153,23 +154,18 @@ impl Marked {
     }
 
     fn is_of_other_topic(&self) -> io::Result<bool> {
-        let present = match read_topic_id(&self.directory) {
-            // Opening the log reports that.
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => None,
-            read => read?,
-        };
+        // Opening the log reports a damaged file.
+        let present = if_valid(read_topic_id(&self.directory))?.flatten();
         Ok((self.topic_id.zip(present)).is_some_and(|(own, present)| !is_same_topic(own, present)))
     }
 
     fn open_segment(&self, mode: Mode) -> io::Result<Option<File>> {
         let path = file_name::path(&self.directory, self.marker.segment, SegmentFileKind::Log);
-        match disk::open(
-            OpenOptions::new().read(true).write(mode == Mode::Replay),
+        let writes = mode == Mode::Replay;
+        if_found(disk::open(
+            OpenOptions::new().read(true).write(writes),
             &path,
-        ) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            opened => opened.map(Some),
-        }
+        ))
     }
 }
 
