@@ -58,9 +58,7 @@ pub(crate) fn offload<T: Send + 'static>(
 
 #[track_caller]
 pub(crate) fn open(options: &OpenOptions, path: &Path) -> io::Result<File> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("open", path))?;
-    retry(|| options.open(path).map_err(DiskError::at("open", path)))
+    retried_at("open", path, || options.open(path))
 }
 
 #[track_caller]
@@ -68,56 +66,44 @@ pub(crate) fn open_to_read(path: &Path) -> io::Result<File> {
     open(OpenOptions::new().read(true), path)
 }
 
+#[track_caller]
+pub(crate) fn open_to_change(path: &Path) -> io::Result<File> {
+    open(OpenOptions::new().read(true).write(true), path)
+}
+
 /// Creates an empty file, or truncates an existing one.
 #[track_caller]
 pub(crate) fn create(path: &Path) -> io::Result<File> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("create", path))?;
-    retry(|| File::create(path).map_err(DiskError::at("create", path)))
+    retried_at("create", path, || File::create(path))
 }
 
 /// Creates a file on the file system of `directory` that has no name until [`link`].
 #[track_caller]
 pub(crate) fn create_unnamed(directory: &Path) -> io::Result<File> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("create a file in", directory))?;
     let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
-    let created = rustix::fs::open(directory, flags, Mode::from(0o666));
-    let created = created.map(File::from).map_err(io::Error::from);
-    created.map_err(DiskError::at("create a file in", directory))
+    let create = || rustix::fs::open(directory, flags, Mode::from(0o666));
+    at("create a file in", directory, create).map(File::from)
 }
 
 /// Gives an open file a name that does not exist yet.
 #[track_caller]
 pub(crate) fn link(file: impl AsFd, path: &Path) -> io::Result<()> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("create", path))?;
     let open = format!("/proc/self/fd/{}", file.as_fd().as_raw_fd());
-    retry(|| {
-        rustix::fs::linkat(CWD, &open, CWD, path, AtFlags::SYMLINK_FOLLOW)
-            .map_err(|errno| DiskError::at("create", path)(errno.into()))
-    })
+    let link = || rustix::fs::linkat(CWD, &open, CWD, path, AtFlags::SYMLINK_FOLLOW);
+    retried_at("create", path, link)
 }
 
 /// Reads a whole file.
 #[track_caller]
 pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("read", path))?;
-    retry(|| std::fs::read(path).map_err(DiskError::at("read", path)))
+    retried_at("read", path, || std::fs::read(path))
 }
 
 /// Reads once at a position, and returns the number of bytes: 0 at the end of the file.
 #[track_caller]
 pub(crate) fn read_at(file: impl AsFd, into: &mut [u8], position: u64) -> io::Result<usize> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::of("read", &file))?;
-    loop {
-        match rustix::io::pread(&file, &mut *into, position) {
-            Err(rustix::io::Errno::INTR) => {}
-            read => return read.map_err(|errno| DiskError::of("read", &file)(errno.into())),
-        }
-    }
+    let read = || rustix::io::pread(&file, &mut *into, position);
+    on("read", &file, || rustix::io::retry_on_intr(read))
 }
 
 /// Fills `into` from a position in a file.
@@ -139,9 +125,7 @@ pub(crate) fn read_exact_at(file: impl AsFd, into: &mut [u8], position: u64) -> 
 /// Maps the first `bytes` of a file into memory.
 #[track_caller]
 pub(crate) fn map(file: &File, bytes: usize) -> io::Result<MappedFile> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::of("map", file))?;
-    MappedFile::new(file, bytes).map_err(DiskError::of("map", file))
+    on("map", file, || MappedFile::new(file, bytes))
 }
 
 /// Reads from the page cache without blocking. `None` if the data is not cached.
@@ -151,22 +135,19 @@ pub(crate) fn try_read_at(
     into: &mut [u8],
     position: u64,
 ) -> io::Result<Option<usize>> {
-    #[cfg(test)]
-    {
-        fault::before(Location::caller()).map_err(DiskError::of("read", file))?;
+    on("read", file, || {
+        #[cfg(test)]
         if fault::is_cold() {
             return Ok(None);
         }
-    }
-    file.try_read_at(into, position)
-        .map_err(DiskError::of("read", file))
+        file.try_read_at(into, position)
+    })
 }
 
-/// Appends `len` bytes from a position in a file to `buffer`, without blocking.
+/// Reads `len` bytes from a position in a file, without blocking.
 #[track_caller]
 pub(crate) fn read_async(
     file: &ring::file::File,
-    buffer: PooledBuffer,
     len: usize,
     position: u64,
 ) -> impl Future<Output = io::Result<PooledBuffer>> {
@@ -175,6 +156,7 @@ pub(crate) fn read_async(
     async move {
         #[cfg(test)]
         injected.map_err(DiskError::of("read", file))?;
+        let buffer = PooledBuffer::with_capacity(len);
         let (read, buffer) = file.read_exact_at(buffer, len, position).await;
         read.map_err(DiskError::of("read", file))?;
         Ok(buffer)
@@ -183,18 +165,13 @@ pub(crate) fn read_async(
 
 #[track_caller]
 pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("inspect", path))?;
-    std::fs::metadata(path).map_err(DiskError::at("inspect", path))
+    at("inspect", path, || std::fs::metadata(path))
 }
 
 /// The size of the file system a path is in, and its free space, in bytes.
 #[track_caller]
 pub(crate) fn free_space(path: &Path) -> io::Result<(u64, u64)> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("inspect", path))?;
-    let found =
-        rustix::fs::statvfs(path).map_err(|errno| DiskError::at("inspect", path)(errno.into()))?;
+    let found = at("inspect", path, || rustix::fs::statvfs(path))?;
     let bytes = |blocks: u64| found.f_frsize.saturating_mul(blocks);
     Ok((bytes(found.f_blocks), bytes(found.f_bavail)))
 }
@@ -202,9 +179,7 @@ pub(crate) fn free_space(path: &Path) -> io::Result<(u64, u64)> {
 /// An absolute path without symbolic links.
 #[track_caller]
 pub(crate) fn resolve(path: &Path) -> io::Result<PathBuf> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("inspect", path))?;
-    std::fs::canonicalize(path).map_err(DiskError::at("inspect", path))
+    at("inspect", path, || std::fs::canonicalize(path))
 }
 
 /// Whether the path exists and is a directory.
@@ -222,12 +197,9 @@ pub(crate) fn path_in_sysfs(device: u64) -> PathBuf {
 /// The target of a symbolic link; `None` if `path` is not one.
 #[track_caller]
 pub(crate) fn target_of_link(path: &Path) -> io::Result<Option<PathBuf>> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("inspect", path))?;
-    match std::fs::read_link(path) {
-        Ok(target) => Ok(Some(path.with_file_name(target))),
+    match at("inspect", path, || std::fs::read_link(path)) {
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(None),
-        Err(error) => Err(DiskError::at("inspect", path)(error)),
+        target => Ok(Some(path.with_file_name(target?))),
     }
 }
 
@@ -238,19 +210,13 @@ pub(crate) fn exists(path: &Path) -> io::Result<bool> {
 
 #[track_caller]
 pub(crate) fn length(file: &File) -> io::Result<u64> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::of("inspect", file))?;
-    let found = file.metadata().map_err(DiskError::of("inspect", file))?;
-    Ok(found.len())
+    Ok(on("inspect", file, || file.metadata())?.len())
 }
 
 /// Whether an open file has lost its last name.
 #[track_caller]
 pub(crate) fn is_unlinked(file: &File) -> io::Result<bool> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::of("inspect", file))?;
-    let found = file.metadata().map_err(DiskError::of("inspect", file))?;
-    Ok(found.nlink() == 0)
+    Ok(on("inspect", file, || file.metadata())?.nlink() == 0)
 }
 
 /// Whether blocks are allocated beyond an open file's end. May also return true for a fragmented
@@ -259,22 +225,15 @@ pub(crate) fn is_unlinked(file: &File) -> io::Result<bool> {
 pub(crate) fn has_blocks_behind_end(file: &File) -> io::Result<bool> {
     /// Unit of `st_blocks`.
     const UNIT_BYTES: u64 = 512;
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::of("inspect", file))?;
-    let found = file.metadata().map_err(DiskError::of("inspect", file))?;
+    let found = on("inspect", file, || file.metadata())?;
     let content = found.len().next_multiple_of(found.blksize().max(1));
     Ok(found.blocks() * UNIT_BYTES > content)
 }
 
 #[track_caller]
 pub(crate) fn list(directory: &Path) -> io::Result<Vec<DirEntry>> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("list", directory))?;
-    retry(|| {
-        std::fs::read_dir(directory)
-            .and_then(Iterator::collect)
-            .map_err(DiskError::at("list", directory))
-    })
+    let list = || std::fs::read_dir(directory).and_then(Iterator::collect);
+    retried_at("list", directory, list)
 }
 
 /// Loads the blocks that a new name changes: those of a directory's names and, by setting its access time, of its inode.
@@ -341,10 +300,8 @@ pub(crate) fn write_copy_at(file: &File, bytes: &[u8], position: u64) -> io::Res
 
 #[track_caller]
 pub(crate) fn set_length(file: &impl AsFd, bytes: u64) -> io::Result<()> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::of("set the length of", file))?;
-    rustix::io::retry_on_intr(|| rustix::fs::ftruncate(file, bytes))
-        .map_err(|errno| DiskError::of("set the length of", file)(errno.into()))
+    let truncate = || rustix::io::retry_on_intr(|| rustix::fs::ftruncate(file, bytes));
+    on("set the length of", file, truncate)
 }
 
 /// Sets a file's length, without blocking.
@@ -367,11 +324,9 @@ pub(crate) fn set_length_async(
 /// Reserves blocks for a range beyond a file's end.
 #[track_caller]
 pub(crate) fn reserve(file: &impl AsFd, range: Range<u64>) -> io::Result<()> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::of("reserve blocks for", file))?;
     let bytes = range.end - range.start;
-    rustix::fs::fallocate(file, FallocateFlags::KEEP_SIZE, range.start, bytes)
-        .map_err(|errno| DiskError::of("reserve blocks for", file)(errno.into()))
+    let reserve = || rustix::fs::fallocate(file, FallocateFlags::KEEP_SIZE, range.start, bytes);
+    on("reserve blocks for", file, reserve)
 }
 
 /// Starts the writeback of a range, without blocking.
@@ -403,22 +358,16 @@ pub(crate) fn trim(file: &File, bytes: u64) -> io::Result<()> {
 
 #[track_caller]
 pub(crate) fn set_modified(file: &File, modified: SystemTime) -> io::Result<()> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::of("set the time of", file))?;
-    file.set_modified(modified)
-        .map_err(DiskError::of("set the time of", file))
+    on("set the time of", file, || file.set_modified(modified))
 }
 
 #[track_caller]
 pub(crate) fn set_read_only(file: &File) -> io::Result<()> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::of("protect", file))?;
-    let protect = || {
+    on("protect", file, || {
         let mut permissions = file.metadata()?.permissions();
         permissions.set_readonly(true);
         file.set_permissions(permissions)
-    };
-    protect().map_err(DiskError::of("protect", file))
+    })
 }
 
 #[track_caller]
@@ -443,43 +392,71 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
 
 #[track_caller]
 pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("remove", path))?;
-    watch::own_removal(path, || std::fs::remove_file(path)).map_err(DiskError::at("remove", path))
+    let remove = || watch::own_removal(path, || std::fs::remove_file(path));
+    at("remove", path, remove)
 }
 
 /// Removes an empty directory.
 #[track_caller]
 pub(crate) fn remove_directory(path: &Path) -> io::Result<()> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("remove", path))?;
-    std::fs::remove_dir(path).map_err(DiskError::at("remove", path))
+    at("remove", path, || std::fs::remove_dir(path))
 }
 
 /// Removes a directory and its content.
 #[track_caller]
 pub(crate) fn remove_tree(path: &Path) -> io::Result<()> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("remove", path))?;
-    std::fs::remove_dir_all(path).map_err(DiskError::at("remove", path))
+    at("remove", path, || std::fs::remove_dir_all(path))
 }
 
 #[track_caller]
 pub(crate) fn make_directory(path: &Path) -> io::Result<()> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("create the directory", path))?;
-    retry(|| std::fs::create_dir(path).map_err(DiskError::at("create the directory", path)))
+    retried_at("create the directory", path, || std::fs::create_dir(path))
 }
 
 /// Creates a directory and its missing parents.
 #[track_caller]
 pub(crate) fn make_directories(path: &Path) -> io::Result<()> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("create the directory", path))?;
-    std::fs::create_dir_all(path).map_err(DiskError::at("create the directory", path))
+    let create = || std::fs::create_dir_all(path);
+    at("create the directory", path, create)
 }
 
 /// An error for invalid content of a file.
 pub(crate) fn invalid(file: impl AsFd, what: impl std::fmt::Display) -> io::Error {
     error::invalid_file(&path_of(file), what)
+}
+
+/// Makes a call for a path. A test may let it fail instead.
+#[track_caller]
+fn at<T, E: Into<io::Error>>(
+    operation: &'static str,
+    path: &Path,
+    call: impl FnOnce() -> Result<T, E>,
+) -> io::Result<T> {
+    #[cfg(test)]
+    fault::before(Location::caller()).map_err(DiskError::at(operation, path))?;
+    call().map_err(DiskError::at(operation, path))
+}
+
+/// The same for a call that may get space or a descriptor from the reserves.
+#[track_caller]
+fn retried_at<T, E: Into<io::Error>>(
+    operation: &'static str,
+    path: &Path,
+    call: impl Fn() -> Result<T, E>,
+) -> io::Result<T> {
+    #[cfg(test)]
+    fault::before(Location::caller()).map_err(DiskError::at(operation, path))?;
+    retry(|| call().map_err(DiskError::at(operation, path)))
+}
+
+/// Makes a call for an open file. A test may let it fail instead.
+#[track_caller]
+fn on<T, E: Into<io::Error>>(
+    operation: &'static str,
+    file: impl AsFd,
+    call: impl FnOnce() -> Result<T, E>,
+) -> io::Result<T> {
+    #[cfg(test)]
+    fault::before(Location::caller()).map_err(DiskError::of(operation, &file))?;
+    call().map_err(DiskError::of(operation, file))
 }

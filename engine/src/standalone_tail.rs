@@ -12,7 +12,6 @@ use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
 use crate::segment::file_name::{self, SegmentFileKind};
 use protocol::batch::LEADER_EPOCH_AT;
 use protocol::ids::{LeaderEpoch, Offset, Position};
-use std::fs::OpenOptions;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -44,7 +43,7 @@ impl Log {
         let mut start = None;
         for (base, end) in self.segments_from(from) {
             let path = file_name::path(&self.directory, base, SegmentFileKind::Log);
-            let file = disk::open(OpenOptions::new().read(true).write(true), &path)?;
+            let file = disk::open_to_change(&path)?;
             let mut written = Ok(());
             find_blocking(&file, BatchHeaderWalk::new(Position::ZERO, end), |batch| {
                 // Messages of formats 0 and 1 have no epoch.

@@ -26,7 +26,6 @@ use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::{file_name, removal};
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
-use std::fs::OpenOptions;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -224,7 +223,7 @@ impl Log {
         let times = disk::read(&path(SegmentFileKind::TimeIndex))?;
         let bound = relative_to_search(target, base);
         let log = path(SegmentFileKind::Log);
-        let log = disk::open(OpenOptions::new().read(true).write(true), &log)?;
+        let log = disk::open_to_change(&log)?;
         let first_gone = self.first_batch_from(&log, (base, end), target)?;
         let end = first_gone.map_or(end, |batch| batch.position);
         disk::set_length(&log, u64::from(end.0))?;

@@ -104,7 +104,7 @@ fn id_of(path: &Path) -> io::Result<FileId> {
 fn to_lock_error(file: &File, error: rustix::io::Errno) -> LogDirectoryLockError {
     use rustix::io::Errno;
     if !matches!(error, Errno::WOULDBLOCK | Errno::ACCESS) {
-        return LogDirectoryLockError::Io(DiskError::of("lock", file)(error.into()));
+        return LogDirectoryLockError::Io(DiskError::of("lock", file)(error));
     }
     let wanted = Flock::from(FlockType::WriteLock);
     let holder = fcntl_getlk(file, &wanted).ok().flatten();

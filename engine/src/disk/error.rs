@@ -23,16 +23,19 @@ pub struct DiskError {
 
 impl DiskError {
     /// Adds the operation and a path to an error.
-    pub(crate) fn at(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> io::Error {
-        move |source| Self::wrap(operation, path.to_owned(), source)
+    pub(crate) fn at<E: Into<io::Error>>(
+        operation: &'static str,
+        path: &Path,
+    ) -> impl FnOnce(E) -> io::Error {
+        move |source| Self::wrap(operation, path.to_owned(), source.into())
     }
 
     /// Adds the operation and an open file's path to an error.
-    pub(crate) fn of(
+    pub(crate) fn of<E: Into<io::Error>>(
         operation: &'static str,
         file: impl AsFd,
-    ) -> impl FnOnce(io::Error) -> io::Error {
-        move |source| Self::wrap(operation, path_of(file), source)
+    ) -> impl FnOnce(E) -> io::Error {
+        move |source| Self::wrap(operation, path_of(file), source.into())
     }
 
     fn wrap(operation: &'static str, path: PathBuf, source: io::Error) -> io::Error {

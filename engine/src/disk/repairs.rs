@@ -1,15 +1,11 @@
 //! The calls that only checks and repairs make.
 
 use super::error::DiskError;
-#[cfg(test)]
-use super::fault;
 use rustix::fs::{CWD, OFlags, RenameFlags};
 use rustix::io::Errno;
 use std::fs::{File, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
-#[cfg(test)]
-use std::panic::Location;
 use std::path::Path;
 
 /// Opens a file for aligned reads that bypass the page cache, where the file system allows that.
@@ -22,26 +18,19 @@ pub(crate) fn open_uncached(path: &Path) -> io::Result<File> {
 
 #[track_caller]
 pub(crate) fn hard_link(from: &Path, to: &Path) -> io::Result<()> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("link", from))?;
-    std::fs::hard_link(from, to).map_err(DiskError::at("link", from))
+    super::at("link", from, || std::fs::hard_link(from, to))
 }
 
 /// Exchanges two names atomically.
 #[track_caller]
 pub(crate) fn exchange(one: &Path, other: &Path) -> io::Result<()> {
-    #[cfg(test)]
-    fault::before(Location::caller()).map_err(DiskError::at("replace", other))?;
-    let exchanged =
-        rustix::fs::renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE).map_err(|errno| {
-            match errno {
-                Errno::INVAL => io::Error::other(
-                    "this file system cannot exchange directories; repair a copy on a local disk",
-                ),
-                errno => errno.into(),
-            }
-        });
-    exchanged.map_err(DiskError::at("replace", other))
+    let exchange = || rustix::fs::renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE);
+    super::at("replace", other, || match exchange() {
+        Err(Errno::INVAL) => Err(io::Error::other(
+            "this file system cannot exchange directories; repair a copy on a local disk",
+        )),
+        exchanged => Ok(exchanged?),
+    })
 }
 
 /// Gives a file or a directory the owner and the permissions of a `directory`.

@@ -40,7 +40,7 @@ pub(crate) fn sync_data(file: impl AsFd) -> io::Result<()> {
     if fault::sync(Location::caller(), &file).map_err(DiskError::of("sync", &file))? {
         return Ok(());
     }
-    rustix::fs::fdatasync(&file).map_err(|errno| DiskError::of("sync", &file)(errno.into()))
+    rustix::fs::fdatasync(&file).map_err(DiskError::of("sync", &file))
 }
 
 /// Like `sync_data`, without blocking.
@@ -78,5 +78,5 @@ pub(crate) fn sync_file_system(file: &File) -> io::Result<()> {
     if fault::sync_tree(Location::caller(), file).map_err(DiskError::of("sync all with", file))? {
         return Ok(());
     }
-    rustix::fs::syncfs(file).map_err(|errno| DiskError::of("sync all with", file)(errno.into()))
+    rustix::fs::syncfs(file).map_err(DiskError::of("sync all with", file))
 }

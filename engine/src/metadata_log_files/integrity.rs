@@ -13,7 +13,6 @@ use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileSta
 use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader, BatchView, LOG_OVERHEAD};
 use protocol::ids::{Offset, Position};
-use std::fs::OpenOptions;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -102,7 +101,7 @@ struct ValidSegmentPrefix {
 
 /// Reads a segment up to the first invalid batch. The error says that valid batches follow it.
 fn scan(path: &Path, base: Offset) -> io::Result<Result<ValidSegmentPrefix, String>> {
-    let file = disk::open(OpenOptions::new().read(true), path)?;
+    let file = disk::open_to_read(path)?;
     let length = u32::try_from(disk::length(&file)?).unwrap_or(u32::MAX);
     let mut scan = SegmentBatchScanner::new(&file, Position::ZERO, Position(length));
     let mut valid = ValidSegmentPrefix {

@@ -19,7 +19,6 @@ use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex, TxnInde
 use crate::segment::last_batch::{first_timestamp, last_batch};
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
-use std::fs::OpenOptions;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -71,8 +70,7 @@ pub(crate) fn open_active(
     let Some((offset_index, time_index)) = indexes else {
         return Ok(None);
     };
-    let file = disk::open(OpenOptions::new().read(true).write(true), &path)
-        .map_err(LogOpenError::at(&path))?;
+    let file = disk::open_to_change(&path).map_err(LogOpenError::at(&path))?;
     let length = disk::length(&file).map_err(LogOpenError::at(&path))?;
     let Ok(length) = u32::try_from(length) else {
         return Ok(None);

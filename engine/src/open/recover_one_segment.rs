@@ -22,7 +22,7 @@ use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, Seg
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader, LOG_OVERHEAD};
 use protocol::checksum::crc32;
 use protocol::ids::{Offset, Position};
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
 use std::path::Path;
 
@@ -72,7 +72,7 @@ pub(crate) fn recover_segment(
     };
     let path = file_name::path(directory, base_offset, SegmentFileKind::Log);
     let at = || LogOpenError::at(&path);
-    let file = disk::open(OpenOptions::new().read(true).write(true), &path).map_err(at())?;
+    let file = disk::open_to_change(&path).map_err(at())?;
     let length = disk::length(&file).map_err(at())?;
     let end = Position(u32::try_from(length).unwrap_or(u32::MAX));
     let fresh = SegmentRecoveryProgress::new(base_offset, index_interval_bytes);

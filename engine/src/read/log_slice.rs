@@ -43,8 +43,6 @@ impl LogSlice {
 
     /// Reads the bytes, for callers that need the records.
     pub async fn bytes(&self) -> io::Result<PooledBuffer> {
-        let len = self.len as usize;
-        let buffer = PooledBuffer::with_capacity(len);
-        disk::read_async(&self.file, buffer, len, self.position).await
+        disk::read_async(&self.file, self.len as usize, self.position).await
     }
 }

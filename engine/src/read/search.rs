@@ -7,7 +7,6 @@ use crate::index::entry::IndexedPositionWithOffsetBounds;
 use crate::read::batch_walk::{BLOCK_BYTES, BatchHeaderWalk, BatchLocation};
 use protocol::batch::BATCH_OVERHEAD;
 use protocol::ids::Offset;
-use ring::buffer::PooledBuffer;
 use ring::file::File;
 use std::io;
 
@@ -65,8 +64,7 @@ pub(super) async fn find(
         let Some((position, bytes)) = walk.next_block() else {
             return Ok(None);
         };
-        let buffer = PooledBuffer::with_capacity(bytes);
-        let block = disk::read_async(file, buffer, bytes, position).await?;
+        let block = disk::read_async(file, bytes, position).await?;
         let found = walk.scan_block(&block, &mut wanted);
         if let Some(batch) = found.map_err(|what| disk::invalid(file, what))? {
             return Ok(Some(batch));

@@ -16,7 +16,7 @@ use crate::log::Log;
 use crate::segment::file_name::{self as segment_name, SegmentFileKind};
 use crate::verify::layout::name_of;
 use protocol::ids::{Offset, Position, TimestampMs};
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -221,5 +221,5 @@ pub(super) fn copy(file: &File, bytes: Range<u64>, to: &Path) -> io::Result<()> 
 
 fn open_segment(directory: &Path, base: Offset) -> io::Result<File> {
     let path = segment_name::path(directory, base, SegmentFileKind::Log);
-    disk::open(OpenOptions::new().read(true).write(true), &path)
+    disk::open_to_change(&path)
 }
