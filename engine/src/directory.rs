@@ -286,38 +286,27 @@ impl LogDirectory {
             }
             created => created.map_err(LogOpenError::at(&path))?,
         }
-        let begun = self.create_files(&path, partition, topic_id, config, now);
-        if begun.is_err() {
-            // Would block the next attempt; it contains no records.
-            partition_files::remove_unfinished(&path);
-        }
-        begun
-    }
-
-    fn create_files(
-        &self,
-        path: &Path,
-        partition: &TopicPartition,
-        topic_id: Uuid,
-        config: Arc<LogConfig>,
-        now: TimestampMs,
-    ) -> Result<Log, LogOpenError> {
-        if !topic_id.is_zero() {
-            partition_files::write_topic_id(path, topic_id).map_err(LogOpenError::at(path))?;
-        }
-        Log::load(LogLoadParams {
-            directory: path.to_owned(),
-            topic_partition: partition.clone(),
-            config,
-            log_start: Offset::ZERO,
-            is_start_listed: false,
-            recovery_point: Offset::ZERO,
-            clean: true,
-            may_have_gaps: false,
-            checkpointed_end: None,
-            now,
-            health: self.health.clone(),
-        })
+        let written = match topic_id.is_zero() {
+            true => Ok(()),
+            false => partition_files::write_topic_id(&path, topic_id),
+        };
+        let created = written.map_err(LogOpenError::at(&path)).and_then(|()| {
+            Log::load(LogLoadParams {
+                directory: path.clone(),
+                topic_partition: partition.clone(),
+                config,
+                log_start: Offset::ZERO,
+                is_start_listed: false,
+                recovery_point: Offset::ZERO,
+                clean: true,
+                may_have_gaps: false,
+                checkpointed_end: None,
+                now,
+                health: self.health.clone(),
+            })
+        });
+        // What is left would block the next attempt; it contains no records.
+        created.inspect_err(|_| partition_files::remove_unfinished(&path))
     }
 
     pub(crate) fn load_log_at(

@@ -264,12 +264,8 @@ impl Log {
 
     fn reopen(&self, base: Offset, now: TimestampMs) -> io::Result<ActiveSegment> {
         let opened = open_active(&self.directory, base, &self.config, now);
-        match opened.map_err(io::Error::other)? {
-            Some((active, _)) => Ok(active),
-            None => Err(io::Error::other(
-                "the segment is damaged after the truncation",
-            )),
-        }
+        let damaged = || io::Error::other("the segment is damaged after the truncation");
+        Ok(opened?.ok_or_else(damaged)?.0)
     }
 
     fn reload_producers(&mut self) -> io::Result<()> {

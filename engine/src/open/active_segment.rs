@@ -2,12 +2,12 @@
 
 use crate::config::LogConfig;
 use crate::disk;
+use crate::disk::error::if_found;
 use crate::index::active::ActiveSegmentIndex;
 use crate::index::entry::{OffsetIndexEntry, floor_position};
 use crate::index::indexing_rule::SegmentIndexer;
 use crate::index::mapped::MappedIndex;
 use crate::index::repair::SegmentReaderForIndexValidation;
-use crate::open::error::LogOpenError;
 use crate::producers::recent::RecentProducerStates;
 use crate::read::recent_batches::RecentBatches;
 use crate::read::tail::Tail;
@@ -56,12 +56,9 @@ pub(crate) fn open_active(
     base: Offset,
     config: &LogConfig,
     now: TimestampMs,
-) -> Result<Option<(ActiveSegment, Offset)>, LogOpenError> {
+) -> io::Result<Option<(ActiveSegment, Offset)>> {
     let path = file_name::path(directory, base, SegmentFileKind::Log);
-    let read_index = |kind| {
-        let path = file_name::path(directory, base, kind);
-        disk::read(&path).map_err(LogOpenError::at(&path))
-    };
+    let read_index = |kind| disk::read(&file_name::path(directory, base, kind));
     let bytes_max = config.index_bytes_max;
     let offsets = read_index(OffsetIndex)?;
     let times = read_index(TimeIndex)?;
@@ -70,25 +67,19 @@ pub(crate) fn open_active(
     let Some((offset_index, time_index)) = indexes else {
         return Ok(None);
     };
-    let file = disk::open_to_change(&path).map_err(LogOpenError::at(&path))?;
-    let length = disk::length(&file).map_err(LogOpenError::at(&path))?;
+    let file = disk::open_to_change(&path)?;
+    let length = disk::length(&file)?;
     let Ok(length) = u32::try_from(length) else {
         return Ok(None);
     };
     let newest = offset_index.last();
-    let Some(last) =
-        last_batch(&file, newest, base, Position(length)).map_err(LogOpenError::at(&path))?
-    else {
+    let Some(last) = last_batch(&file, newest, base, Position(length))? else {
         return Ok(None);
     };
     let txn_index = file_name::path(directory, base, TxnIndex);
     // Treating an unreadable index as empty would expose aborted records.
-    let txn_index_bytes = match disk::metadata(&txn_index) {
-        Ok(found) => found.len() as usize,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
-        Err(error) => return Err(LogOpenError::at(&txn_index)(error)),
-    };
-    let first = first_timestamp(&file, Position(length)).map_err(LogOpenError::at(&path))?;
+    let txn_index_bytes = if_found(disk::metadata(&txn_index))?.map_or(0, |it| it.len() as usize);
+    let first = first_timestamp(&file, Position(length))?;
     let rule = SegmentIndexer::new(base, config.index_interval_bytes).resume(time_index.last());
     let active = ActiveSegment {
         base_offset: base,

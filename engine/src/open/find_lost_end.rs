@@ -9,7 +9,6 @@ use crate::disk::atomic_file;
 use crate::journal::format::Marker;
 use crate::lost_end::checkpoints::CheckpointedEnd;
 use crate::lost_end::{self, Extent, LostEnd};
-use crate::open::error::LogOpenError;
 use crate::open::load::{LogLoadParams, LogLoader};
 use crate::segment::file_name::{self, SegmentFileKind, SegmentFileName, SegmentFileStage};
 use crate::set_aside::{Cause, Cut};
@@ -34,7 +33,7 @@ pub(crate) struct LostEndFinder {
 
 impl LogLoader {
     /// Returns the loss of a log that ends at `end` after its recovery.
-    pub(crate) fn find_lost_end(&mut self, end: Offset) -> Result<Option<LostEnd>, LogOpenError> {
+    pub(crate) fn find_lost_end(&mut self, end: Offset) -> io::Result<Option<LostEnd>> {
         let Some(mut finder) = self.lost_end.take() else {
             return Ok(None);
         };
@@ -43,9 +42,7 @@ impl LogLoader {
             finder.checkpointed.recovery_point = Offset::ZERO;
             finder.checkpointed.may_have_lost_power = true;
         }
-        finder
-            .finish(end)
-            .map_err(LogOpenError::at(&self.directory))
+        finder.finish(end)
     }
 }
 

@@ -13,6 +13,7 @@ use crate::directory::partition_name::TopicPartition;
 use crate::directory::{checkpoint, partition_files};
 use crate::disk;
 use crate::disk::atomic_file;
+use crate::disk::error::invalid_file;
 use crate::journal::replay::markers_in;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::{Log, LogSegments, ProducerSnapshotFileOffsets, UnflushedLogFiles};
@@ -91,19 +92,22 @@ pub(crate) struct LogLoader {
 
 impl Log {
     /// Opens the log in a directory, or creates it.
-    pub(crate) fn load(mut from: LogLoadParams) -> Result<Self, LogOpenError> {
+    pub(crate) fn load(from: LogLoadParams) -> Result<Self, LogOpenError> {
+        let in_directory = LogOpenError::at(&from.directory);
+        Self::load_files(from).map_err(in_directory)
+    }
+
+    fn load_files(mut from: LogLoadParams) -> io::Result<Self> {
         let directory: Arc<Path> = from.directory.as_path().into();
-        disk::make_directories(&directory).map_err(LogOpenError::at(&directory))?;
-        let files = leftover_files::clean_up(&directory).map_err(LogOpenError::at(&directory))?;
-        let markers = markers_in(&directory).map_err(LogOpenError::at(&directory))?;
+        disk::make_directories(&directory)?;
+        let files = leftover_files::clean_up(&directory)?;
+        let markers = markers_in(&directory)?;
         for marker in &markers {
             (from.clean, from.recovery_point) = (false, from.recovery_point.min(marker.segment));
         }
-        let lost_end =
-            LostEndFinder::new(&from, &files, &markers).map_err(LogOpenError::at(&directory))?;
+        let lost_end = LostEndFinder::new(&from, &files, &markers)?;
         let epochs_path = directory.join(partition_files::EPOCHS);
-        let stored =
-            checkpoint::read_sound_epochs(&epochs_path).map_err(LogOpenError::at(&epochs_path))?;
+        let stored = checkpoint::read_sound_epochs(&epochs_path)?;
         let entries = stored.clone().unwrap_or_default();
         let mut loader = LogLoader {
             from,
@@ -130,11 +134,9 @@ impl Log {
         let is_rebuilt = stored.is_none() && log.log_start < log.log_end;
         log.epochs_dirty = is_rebuilt || log.epochs.entries() != entries;
         if log.config.tiering.is_some() {
-            log.complete_local_epochs(&entries)
-                .map_err(LogOpenError::at(&epochs_path))?;
+            log.complete_local_epochs(&entries)?;
         }
-        log.has_lost_journal = leftover_files::remove_markers(&log, &markers)
-            .map_err(LogOpenError::at(&log.directory))?;
+        log.has_lost_journal = leftover_files::remove_markers(&log, &markers)?;
         let is_unexplained = log.lost_end.is_some_and(|it| it.extent == Extent::Unknown);
         log.has_lost_synced_journal =
             log.has_lost_journal && (is_unexplained || log.config.flush_records <= 1);
@@ -152,17 +154,12 @@ impl LogLoader {
 
     /// Lists the files with base offsets from `first` on again. With many segments, most have not
     /// changed.
-    pub(crate) fn list_from(&mut self, first: Offset) -> Result<(), LogOpenError> {
-        let files =
-            leftover_files::list(&self.directory).map_err(LogOpenError::at(&self.directory))?;
+    pub(crate) fn list_from(&mut self, first: Offset) -> io::Result<()> {
+        let files = leftover_files::list(&self.directory)?;
         self.set_files(files, first)
     }
 
-    fn set_files(
-        &mut self,
-        files: Vec<SegmentFileName>,
-        first: Offset,
-    ) -> Result<(), LogOpenError> {
+    fn set_files(&mut self, files: Vec<SegmentFileName>, first: Offset) -> io::Result<()> {
         self.segments.split_off(&first);
         self.snapshots.retain(|at| *at < first);
         for file in files {
@@ -174,8 +171,7 @@ impl LogLoader {
                 self.snapshots.push(base_offset);
                 continue;
             }
-            let path = self.path(base_offset, kind);
-            let found = disk::metadata(&path).map_err(LogOpenError::at(&path))?;
+            let found = disk::metadata(&self.path(base_offset, kind))?;
             let bytes = found.len();
             let segment = self.segments.entry(base_offset).or_default();
             match kind {
@@ -191,21 +187,18 @@ impl LogLoader {
         let orphans = self.segments.extract_if(.., |_, s| s.log.is_none());
         for (base_offset, _) in orphans.collect::<Vec<_>>() {
             for kind in [OffsetIndex, TimeIndex, TxnIndex] {
-                let path = self.path(base_offset, kind);
-                atomic_file::remove(&path).map_err(LogOpenError::at(&path))?;
+                atomic_file::remove(&self.path(base_offset, kind))?;
             }
         }
         Ok(())
     }
 
-    fn finish(mut self) -> Result<Log, LogOpenError> {
+    fn finish(mut self) -> io::Result<Log> {
         let (mut active, log_end) = self.open_end()?;
         let lost_end = self.find_lost_end(log_end)?;
         let first_base = *self.segments.keys().next().expect("the log has a segment");
         let local_start = self.from.log_start.max(first_base);
-        let untiered_config = self
-            .keep_remote_part(first_base)
-            .map_err(LogOpenError::at(&self.directory))?;
+        let untiered_config = self.keep_remote_part(first_base)?;
         let log_start = match self.from.config.tiering {
             // Without a checkpoint it is too low, until `confirm_start`.
             Some(_) => self.from.log_start.max(Offset::ZERO),
@@ -213,10 +206,7 @@ impl LogLoader {
         };
         self.epochs.truncate_from_end(log_end);
         let has_trimmed_epochs = self.trim_epochs(log_start);
-        let in_directory = LogOpenError::at(&self.directory);
-        let (snapshots, producers) = self
-            .load_producers(&active, (log_start, log_end))
-            .map_err(in_directory)?;
+        let (snapshots, producers) = self.load_producers(&active, (log_start, log_end))?;
         if self.recovered_markers {
             self.list_from(self.recovered_from.unwrap_or(Offset(i64::MIN)))?;
             active.txn_index_bytes = self.segments[&active.base_offset].txn_index as usize;
@@ -231,8 +221,7 @@ impl LogLoader {
         let removed_files = Some(self.removed_files).filter(|files| !files.is_empty());
         let removed_files =
             removed_files.map(|files| DelayedFileRemoval::of_files(files, delay_ms));
-        let topic_id = partition_files::read_topic_id(&self.directory)
-            .map_err(LogOpenError::at(&self.directory))?;
+        let topic_id = partition_files::read_topic_id(&self.directory)?;
         Ok(Log {
             topic_partition: self.from.topic_partition,
             topic_id,
@@ -317,7 +306,7 @@ impl LogLoader {
     }
 
     /// Opens the last segment. A log that ends before its start offset is emptied.
-    fn open_end(&mut self) -> Result<(ActiveSegment, Offset), LogOpenError> {
+    fn open_end(&mut self) -> io::Result<(ActiveSegment, Offset)> {
         let (active, log_end) = self.open_last()?;
         let from = &self.from;
         if from.clean && log_end < from.recovery_point {
@@ -385,11 +374,10 @@ impl LogLoader {
 
     /// Opens the last segment for writing, and finds the log's end. Creates a segment if none
     /// exists.
-    fn open_last(&mut self) -> Result<(ActiveSegment, Offset), LogOpenError> {
+    fn open_last(&mut self) -> io::Result<(ActiveSegment, Offset)> {
         let Some((&base, _)) = self.segments.last_key_value() else {
             let base = self.from.log_start;
-            let file = roll::create_segment(&self.directory, base)
-                .map_err(LogOpenError::at(&self.path(base, SegmentFileKind::Log)))?;
+            let file = roll::create_segment(&self.directory, base)?;
             self.segments.entry(base).or_default().log = Some(0);
             self.created_files = true;
             let file = File::from_std(file);
@@ -398,26 +386,23 @@ impl LogLoader {
         };
         let path = self.path(base, SegmentFileKind::Log);
         if let Some(opened) = open_active(&self.directory, base, &self.from.config, self.from.now)?
-            && last_time_entry_matches(&opened.0, &self.path(base, OffsetIndex))
-                .map_err(LogOpenError::at(&path))?
+            && last_time_entry_matches(&opened.0, &self.path(base, OffsetIndex))?
         {
             return Ok(opened);
         }
         tracing::warn!(segment = %path.display(), "the last segment is damaged; recovering it");
         self.recover_from(base, SegmentsToRecoverScope::OneSegment, Offset::ZERO)?;
-        open_active(&self.directory, base, &self.from.config, self.from.now)?.ok_or_else(|| {
-            LogOpenError::at(&path)(io::Error::other("still damaged after recovery"))
-        })
+        let opened = open_active(&self.directory, base, &self.from.config, self.from.now)?;
+        opened.ok_or_else(|| invalid_file(&path, "still damaged after recovery"))
     }
 
-    fn sealed(&self) -> Result<Vec<Arc<SealedSegment>>, LogOpenError> {
+    fn sealed(&self) -> io::Result<Vec<Arc<SealedSegment>>> {
         let count = self.segments.len() - 1;
         let sealed = self.segments.iter().take(count).map(|(base, on_disk)| {
             let log = on_disk.log.unwrap_or(0);
-            let log = u32::try_from(log).map_err(|_| {
-                let error = io::Error::other("a segment exceeds 4 GiB");
-                LogOpenError::at(&self.path(*base, SegmentFileKind::Log))(error)
-            })?;
+            let path = || self.path(*base, SegmentFileKind::Log);
+            let log =
+                u32::try_from(log).map_err(|_| invalid_file(&path(), "a segment exceeds 4 GiB"))?;
             let lengths = SegmentFileSizes {
                 log: Position(log),
                 offset_index: on_disk.offset_index.unwrap_or(0) as usize,

@@ -14,7 +14,6 @@ use crate::index::entry::{
 };
 use crate::index::repair::OffsetAndTimeIndexBuilder;
 use crate::leader_epochs::LeaderEpochCache;
-use crate::open::error::LogOpenError;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind;
@@ -65,15 +64,14 @@ pub(crate) fn recover_segment(
     index_interval_bytes: u32,
     epochs: &mut LeaderEpochCache,
     before_cut: impl FnOnce(Position, Offset) -> io::Result<()>,
-) -> Result<SegmentRecoveryResult, LogOpenError> {
+) -> io::Result<SegmentRecoveryResult> {
     let recovery_point = match recovery {
         Recovery::From(point) => point,
         Recovery::OnlyIndexes => Offset::ZERO,
     };
     let path = file_name::path(directory, base_offset, SegmentFileKind::Log);
-    let at = || LogOpenError::at(&path);
-    let file = disk::open_to_change(&path).map_err(at())?;
-    let length = disk::length(&file).map_err(at())?;
+    let file = disk::open_to_change(&path)?;
+    let length = disk::length(&file)?;
     let end = Position(u32::try_from(length).unwrap_or(u32::MAX));
     let fresh = SegmentRecoveryProgress::new(base_offset, index_interval_bytes);
     let mut from = Position::ZERO;
@@ -93,7 +91,7 @@ pub(crate) fn recover_segment(
             Ok(Some(scanned)) => locate(&scanned, position),
             Ok(None) => break None,
             Err(SegmentScanError::Damaged(_, why)) => Err(why.to_string()),
-            Err(SegmentScanError::Io(error)) => return Err(at()(error)),
+            Err(SegmentScanError::Io(error)) => return Err(error),
         };
         let batch = match located {
             Ok(batch) => batch,
@@ -109,8 +107,8 @@ pub(crate) fn recover_segment(
     let mut cut_bytes = length - u64::from(sound.0);
     let mut cut_zeroes = false;
     if let Some((position, why)) = damage {
-        cut_zeroes = indexes.next_offset >= recovery_point
-            && is_zeroes_ahead(&file, position, end).map_err(at())?;
+        cut_zeroes =
+            indexes.next_offset >= recovery_point && is_zeroes_ahead(&file, position, end)?;
         if cut_zeroes {
             tracing::info!(
                 file = %path.display(), %position, cut_bytes,
@@ -124,12 +122,12 @@ pub(crate) fn recover_segment(
                 file = %path.display(), %position, cut_bytes, why,
                 "truncating a segment after its last valid batch"
             );
-            before_cut(position, indexes.next_offset).map_err(at())?;
+            before_cut(position, indexes.next_offset)?;
         }
     }
     // Also releases blocks reserved ahead, which would otherwise stay allocated.
-    if cut_bytes > 0 || disk::has_blocks_behind_end(&file).map_err(at())? {
-        disk::trim(&file, u64::from(sound.0)).map_err(at())?;
+    if cut_bytes > 0 || disk::has_blocks_behind_end(&file)? {
+        disk::trim(&file, u64::from(sound.0))?;
     }
     indexes.store(directory)?;
     Ok(SegmentRecoveryResult {
@@ -275,7 +273,7 @@ impl SegmentRecoveryProgress {
     }
 
     /// Writes changed indexes to new files, since readers may have mapped the old ones.
-    fn store(&mut self, directory: &Path) -> Result<(), LogOpenError> {
+    fn store(&mut self, directory: &Path) -> io::Result<()> {
         self.built.finish();
         for (kind, entries) in self.built.files() {
             let path = file_name::path(directory, self.base_offset, kind);
@@ -291,7 +289,7 @@ impl SegmentRecoveryProgress {
             if existing.is_ok_and(|existing| !sound(&existing)) {
                 tracing::warn!(file = %path.display(), "rebuilt a damaged index from its segment");
             }
-            atomic_file::replace_derived(&path, entries).map_err(LogOpenError::at(&path))?;
+            atomic_file::replace_derived(&path, entries)?;
         }
         Ok(())
     }

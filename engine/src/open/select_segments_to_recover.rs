@@ -12,12 +12,12 @@
 use crate::disk;
 use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
 use crate::index::transactions;
-use crate::open::error::LogOpenError;
 use crate::open::load::{LogLoader, SegmentFileSizesFoundAtLoad};
 use crate::open::recover_one_segment::{Recovery, recover_segment};
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::removal;
 use protocol::ids::Offset;
+use std::io;
 
 /// How many segments are checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,7 +28,7 @@ pub(crate) enum SegmentsToRecoverScope {
 
 impl LogLoader {
     /// Segments whose indexes are missing or end within an entry are always recovered.
-    pub(crate) fn repair_indexes(&mut self) -> Result<(), LogOpenError> {
+    pub(crate) fn repair_indexes(&mut self) -> io::Result<()> {
         let whole =
             |bytes: Option<u64>, entry: usize| bytes.is_some_and(|bytes| bytes % entry as u64 == 0);
         let damaged = |s: &SegmentFileSizesFoundAtLoad| {
@@ -54,13 +54,13 @@ impl LogLoader {
     }
 
     /// Validates indexes of aborted transactions, which have no checksum, by their content.
-    pub(crate) fn check_txn_indexes(&mut self) -> Result<(), LogOpenError> {
+    pub(crate) fn check_txn_indexes(&mut self) -> io::Result<()> {
         for (base, on_disk) in &self.segments {
             if on_disk.txn_index == 0 {
                 continue;
             }
             let path = self.path(*base, SegmentFileKind::TxnIndex);
-            let content = disk::read(&path).map_err(LogOpenError::at(&path))?;
+            let content = disk::read(&path)?;
             if !transactions::is_valid(&content, *base) {
                 tracing::warn!(file = %path.display(), "rebuilding a damaged index from its segment");
                 self.recovered_markers = true;
@@ -71,7 +71,7 @@ impl LogLoader {
     }
 
     /// Recovers the segments from the one before the recovery point on.
-    pub(crate) fn recover(&mut self) -> Result<(), LogOpenError> {
+    pub(crate) fn recover(&mut self) -> io::Result<()> {
         let point = self.from.recovery_point;
         // A segment that ends at the recovery point may have been flushed while it was active,
         // without its indexes.
@@ -90,7 +90,7 @@ impl LogLoader {
         first: Offset,
         extent: SegmentsToRecoverScope,
         durable_to: Offset,
-    ) -> Result<(), LogOpenError> {
+    ) -> io::Result<()> {
         let segments = self.segments.range(first..);
         let bases: Vec<Offset> = segments.map(|(base, _)| *base).collect();
         for (at, base) in bases.iter().enumerate() {
@@ -143,24 +143,15 @@ impl LogLoader {
     }
 
     /// Sets the last segments aside, after which the log ends at `end`.
-    fn cut_segments(
-        &mut self,
-        bases: &[Offset],
-        end: Offset,
-        why: &str,
-    ) -> Result<(), LogOpenError> {
+    fn cut_segments(&mut self, bases: &[Offset], end: Offset, why: &str) -> io::Result<()> {
         if let Some(finder) = &mut self.lost_end {
-            (finder.before_removal(bases, end)).map_err(LogOpenError::at(&self.directory))?;
+            finder.before_removal(bases, end)?;
         }
         self.remove_segments(bases, why)
     }
 
     /// Removes segments from the log.
-    pub(crate) fn remove_segments(
-        &mut self,
-        bases: &[Offset],
-        why: &str,
-    ) -> Result<(), LogOpenError> {
+    pub(crate) fn remove_segments(&mut self, bases: &[Offset], why: &str) -> io::Result<()> {
         for base in bases {
             let path = self.path(*base, SegmentFileKind::Log);
             tracing::warn!(
@@ -169,12 +160,9 @@ impl LogLoader {
             );
             self.segments.remove(base);
             self.snapshots.retain(|at| at != base);
-            let renamed = removal::mark_deleted(&self.directory, *base);
-            self.removed_files
-                .extend(renamed.map_err(LogOpenError::at(&path))?);
-            let snapshot = removal::mark_snapshot_deleted(&self.directory, *base);
-            self.removed_files
-                .extend(snapshot.map_err(LogOpenError::at(&path))?);
+            let removed = &mut self.removed_files;
+            removed.extend(removal::mark_deleted(&self.directory, *base)?);
+            removed.extend(removal::mark_snapshot_deleted(&self.directory, *base)?);
         }
         Ok(())
     }
