@@ -17,7 +17,7 @@ use crate::directory::partition_name::TopicPartition;
 use crate::disk;
 use crate::log::Log;
 use crate::open::leftover_files;
-use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
+use crate::segment::file_name::SegmentFileKind;
 use crate::segment::record_times::RecordTimes;
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::{SealedSegment, modified};
@@ -452,15 +452,11 @@ impl SegmentsPendingDeletion {
     /// Renames the segments of an earlier deletion that has failed. After the next start, readers would skip the gap
     /// behind them instead of reading it from the store.
     fn mark_left_over(&self) -> io::Result<Vec<PathBuf>> {
-        let mut files = leftover_files::list(&self.directory)?;
-        files.retain(|it| {
-            (it.kind, it.stage) == (SegmentFileKind::Log, SegmentFileStage::Current)
-                && it.base_offset < self.segments[0].base_offset
-        });
-        files.sort_by_key(|it| it.base_offset);
         let mut renamed = Vec::new();
-        for file in files {
-            renamed.extend(removal::mark_deleted(&self.directory, file.base_offset)?);
+        for (base, _) in leftover_files::segments(&self.directory)? {
+            if base < self.segments[0].base_offset {
+                renamed.extend(removal::mark_deleted(&self.directory, base)?);
+            }
         }
         Ok(renamed)
     }

@@ -94,8 +94,16 @@ pub(crate) fn names_in(directory: &Path) -> io::Result<Vec<String>> {
         .collect())
 }
 
+/// What the names in a log directory stand for, whether they are directories or not.
+pub(crate) fn partition_names(
+    directory: &Path,
+) -> io::Result<impl Iterator<Item = (TopicPartition, PartitionDirectoryKind)> + use<>> {
+    let names = names_in(directory)?.into_iter();
+    Ok(names.filter_map(|it| TopicPartition::from_directory_name(&it)))
+}
+
 fn metadata_log_files(path: &Path) -> io::Result<MetadataLogPresenceOnDisk> {
-    if !disk::is_directory(&path.join(format!("{METADATA_TOPIC}-0")))? {
+    if !disk::is_directory(&super::preview::metadata_log(path))? {
         return Ok(MetadataLogPresenceOnDisk::None);
     }
     Ok(match integrity::check(path)? {

@@ -5,10 +5,11 @@
 //! the writes in flight. The node itself renames a log or an active segment before it removes it.
 
 use crate::directory::LogDirectory;
+use crate::directory::contents::names_in;
 use crate::directory::health::LogDirectoryHealth;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
-use crate::disk::watch::{Change, Watch, WatchId, is_open_and_removed, names_in, take_own_removal};
-use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
+use crate::disk::watch::{Change, Watch, WatchId, is_open_and_removed, take_own_removal};
+use crate::segment::file_name::SegmentFileName;
 use protocol::ids::Offset;
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
@@ -112,9 +113,8 @@ impl<'a> Watcher<'a> {
 }
 
 fn base_of_segment(name: &str) -> Option<Offset> {
-    let name = SegmentFileName::parse(name)?;
-    let is_segment = name.kind == SegmentFileKind::Log && name.stage == SegmentFileStage::Current;
-    is_segment.then_some(name.base_offset)
+    let file = SegmentFileName::parse(name)?;
+    file.is_segment().then_some(file.base_offset)
 }
 
 fn take_offline(health: &LogDirectoryHealth, directory: &Path, segment: &Path) {

@@ -3,7 +3,6 @@
 //! Blocking. The directory is not locked, since a lock file says that a node has used it. Invariant:
 //! `meta.properties` is written last, so a directory with that file has the others too.
 
-use crate::directory::METADATA_TOPIC;
 use crate::directory::meta_properties::{JournalMark, MetaProperties};
 use crate::disk;
 use crate::disk::atomic_file;
@@ -34,7 +33,7 @@ impl FormattedLogDirectoryFiles<'_> {
         disk::make_directories(path)?;
         atomic_file::replace(&path.join(BOOTSTRAP_CHECKPOINT), self.bootstrap_checkpoint)?;
         if let Some(batches) = self.voters_snapshot {
-            let log = path.join(format!("{METADATA_TOPIC}-0"));
+            let log = super::preview::metadata_log(path);
             disk::make_directories(&log)?;
             snapshot::write(&log, MetadataSnapshotId::FIRST, batches)?;
             atomic_file::sync_directory(path)?;

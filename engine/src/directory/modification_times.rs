@@ -4,15 +4,15 @@
 //! Blocking; only reads. Invariant: the result is never too high while the wall clock has not gone
 //! back. A copy that does not keep the times of files makes it lower.
 
+use crate::directory::LogDirectory;
 use crate::directory::partition_name::TopicPartition;
-use crate::directory::{LogDirectory, METADATA_TOPIC};
 use crate::disk;
 use crate::disk::error::if_found;
 use crate::open::leftover_files;
 use crate::segment::file_name::{self, SegmentFileKind, SegmentFileStage};
 use crate::segment::sealed::modified;
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader};
-use protocol::ids::{Offset, PartitionIndex, TimestampMs};
+use protocol::ids::{Offset, TimestampMs};
 use std::io;
 
 /// The times of files are up to one tick of the kernel behind the wall clock.
@@ -49,7 +49,7 @@ impl LogDirectory {
 
     /// The time of the first batch of the metadata log; `None` if that batch no longer exists.
     pub fn metadata_log_began(&self) -> io::Result<Option<TimestampMs>> {
-        let log = self.directory_of(&TopicPartition::new(METADATA_TOPIC, PartitionIndex(0)));
+        let log = super::preview::metadata_log(self.path());
         let mut header = [0; BATCH_OVERHEAD];
         let first = disk::open_to_read(&file_name::path(&log, Offset::ZERO, SegmentFileKind::Log));
         let read = if_found(first.and_then(|file| disk::read_at(&file, &mut header, 0)))?;

@@ -6,7 +6,7 @@ use crate::directory::contents::names_in;
 use crate::directory::{LOG_STARTS, METADATA_TOPIC, checkpoint};
 use crate::disk::error::if_valid;
 use crate::metadata_log_files::snapshot::{self, MetadataSnapshotId};
-use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
+use crate::open::leftover_files::segments;
 use crate::tiered::remote_part;
 use protocol::batch::BatchView;
 use protocol::ids::Offset;
@@ -22,14 +22,7 @@ pub fn metadata_log(log_directory: &Path) -> PathBuf {
 
 /// The newest complete snapshot of a metadata log.
 pub fn newest_snapshot(log: &Path) -> io::Result<Option<MetadataSnapshotId>> {
-    let ids =
-        names_in(log)?
-            .into_iter()
-            .filter_map(|name| match MetadataSnapshotId::parse(&name)? {
-                (id, ".checkpoint") => Some(id),
-                _ => None,
-            });
-    Ok(ids.max())
+    Ok(snapshot::complete(log)?.into_iter().max())
 }
 
 /// Calls `each` with the batches of a log that end after `from`. An invalid batch ends its segment, as the
@@ -89,17 +82,4 @@ fn tiered_topics_where(
         }
     }
     topics
-}
-
-/// The base offsets and the files of a log's segments, in order.
-fn segments(log: &Path) -> io::Result<Vec<(Offset, PathBuf)>> {
-    let found = names_in(log)?.into_iter().filter_map(|name| {
-        let file = SegmentFileName::parse(&name)?;
-        let is_segment =
-            file.kind == SegmentFileKind::Log && file.stage == SegmentFileStage::Current;
-        is_segment.then(|| (file.base_offset, log.join(name)))
-    });
-    let mut segments: Vec<_> = found.collect();
-    segments.sort();
-    Ok(segments)
 }

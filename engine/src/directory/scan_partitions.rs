@@ -3,12 +3,13 @@
 //!
 //! Blocking. Reads small files only.
 
+use crate::directory::contents::names_in;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::directory::{CLEANED, LogDirectory, METADATA_TOPIC, checkpoint, partition_files};
 use crate::disk;
 use protocol::ids::{LeaderEpoch, Uuid};
-use std::fs::DirEntry;
 use std::io;
+use std::path::PathBuf;
 
 /// A partition found in a log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,47 +27,44 @@ pub struct PartitionOnDisk {
 impl LogDirectory {
     /// The partitions with a directory here, without the metadata log. Reads no files.
     pub fn partitions(&self) -> io::Result<Vec<TopicPartition>> {
-        let mut found = Vec::new();
-        for entry in disk::list(self.path())? {
-            found.extend(partition_of(&entry, PartitionDirectoryKind::Current)?);
-        }
-        found.sort();
-        Ok(found)
+        let logs = self.logs_of(PartitionDirectoryKind::Current)?;
+        Ok(logs.into_iter().map(|(partition, _)| partition).collect())
     }
 
     /// Like [`LogDirectory::partitions`], with the information from each partition's files.
     pub fn survey(&self) -> io::Result<Vec<PartitionOnDisk>> {
         let cleaned = checkpoint::read_offsets(&self.path().join(CLEANED)).unwrap_or_default();
         let mut found = Vec::new();
-        for entry in disk::list(self.path())? {
-            let Some(partition) = partition_of(&entry, PartitionDirectoryKind::Current)? else {
-                continue;
-            };
-            let epochs = checkpoint::read_epochs(&entry.path().join(partition_files::EPOCHS));
+        for (partition, path) in self.logs_of(PartitionDirectoryKind::Current)? {
+            let epochs = checkpoint::read_epochs(&path.join(partition_files::EPOCHS));
             let latest = epochs.unwrap_or_default().last().map(|entry| entry.epoch);
             found.push(PartitionOnDisk {
-                topic_id: partition_files::read_topic_id(&entry.path())?,
+                topic_id: partition_files::read_topic_id(&path)?,
                 leader_epoch: latest,
                 compacted: cleaned.contains_key(&partition),
                 partition,
             });
         }
-        found.sort_by(|a, b| a.partition.cmp(&b.partition));
         Ok(found)
     }
-}
 
-/// The partition of an entry that is a directory of this kind, unless it is the metadata log.
-pub(crate) fn partition_of(
-    entry: &DirEntry,
-    wanted: PartitionDirectoryKind,
-) -> io::Result<Option<TopicPartition>> {
-    let name = entry.file_name();
-    match name.to_str().and_then(TopicPartition::from_directory_name) {
-        Some((partition, kind)) if kind == wanted && &*partition.topic != METADATA_TOPIC => {
-            Ok(disk::is_directory(&entry.path())?.then_some(partition))
+    /// The directories of this kind, without the metadata log, sorted by partition.
+    pub(crate) fn logs_of(
+        &self,
+        wanted: PartitionDirectoryKind,
+    ) -> io::Result<Vec<(TopicPartition, PathBuf)>> {
+        let mut found = Vec::new();
+        for name in names_in(self.path())? {
+            if let Some((partition, kind)) = TopicPartition::from_directory_name(&name)
+                && kind == wanted
+                && &*partition.topic != METADATA_TOPIC
+                && disk::is_directory(&self.path().join(&name))?
+            {
+                found.push((partition, self.path().join(name)));
+            }
         }
-        _ => Ok(None),
+        found.sort();
+        Ok(found)
     }
 }
 

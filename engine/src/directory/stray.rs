@@ -6,7 +6,6 @@
 //! are its topic id is a whole log, and can be restored.
 
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
-use crate::directory::scan_partitions::partition_of;
 use crate::directory::{
     CLEANED, HIGH_WATERMARKS, LOG_STARTS, LogDirectory, RECOVERY_POINTS, checkpoint,
     partition_files,
@@ -62,10 +61,9 @@ impl LogDirectory {
     /// The stray logs that can be restored, by topic id: a long name of a topic is cut.
     pub fn restorable_strays(&self) -> io::Result<Vec<(Uuid, PartitionIndex)>> {
         let mut found = Vec::new();
-        for entry in disk::list(self.path())? {
-            if let Some(partition) = partition_of(&entry, PartitionDirectoryKind::Stray)?
-                && let Ok(Some(topic_id)) = partition_files::read_topic_id(&entry.path())
-                && entry.path() == self.restorable_stray(&partition, topic_id)
+        for (partition, path) in self.logs_of(PartitionDirectoryKind::Stray)? {
+            if let Ok(Some(topic_id)) = partition_files::read_topic_id(&path)
+                && path == self.restorable_stray(&partition, topic_id)
             {
                 found.push((topic_id, partition.partition));
             }
@@ -80,18 +78,14 @@ impl LogDirectory {
         &self,
         is_stray: &dyn Fn(&TopicPartition, Option<Uuid>) -> bool,
     ) -> io::Result<()> {
-        for entry in disk::list(self.path())? {
-            let Some(partition) = partition_of(&entry, PartitionDirectoryKind::Current)? else {
-                continue;
-            };
-            let Ok(topic_id) = partition_files::read_topic_id(&entry.path()) else {
+        for (partition, path) in self.logs_of(PartitionDirectoryKind::Current)? {
+            let Ok(topic_id) = partition_files::read_topic_id(&path) else {
                 continue; // Reported when the log is opened.
             };
             let restorable_as = topic_id.filter(|_| self.keeps_strays_restorable);
             if is_stray(&partition, topic_id)
                 && let Err(error) = self.rename_stray_as(&partition, restorable_as)
             {
-                let path = entry.path();
                 tracing::error!(path = %path.display(), %error, "cannot rename a stray log");
             }
         }

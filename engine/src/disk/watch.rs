@@ -88,14 +88,6 @@ impl Watch {
     }
 }
 
-/// The names in a directory.
-pub(crate) fn names_in(directory: &Path) -> io::Result<Vec<String>> {
-    let entries = std::fs::read_dir(directory)?;
-    entries
-        .map(|it| Ok(it?.file_name().to_string_lossy().into_owned()))
-        .collect()
-}
-
 /// Whether this process has removed the segment at `path`. It is true once for each removal.
 pub(crate) fn take_own_removal(path: &Path) -> bool {
     let mut own = OWN_REMOVALS.lock().expect("lock poisoned");

@@ -5,7 +5,7 @@
 //! after the creation, so they also do not count while the deleted log's directory exists.
 
 use super::power_loss;
-use crate::directory::contents::names_in;
+use crate::directory::contents::partition_names;
 use crate::directory::{HIGH_WATERMARKS, RECOVERY_POINTS, partition_files};
 use crate::segment::sealed::modified;
 use crate::{PartitionDirectoryKind, TopicPartition};
@@ -34,9 +34,7 @@ pub(crate) struct Crash {
 
 impl Crash {
     pub(crate) fn of(log_dir: &Path) -> io::Result<Self> {
-        let names = names_in(log_dir)?;
-        let logs = names.iter();
-        let logs = logs.filter_map(|it| TopicPartition::from_directory_name(it));
+        let logs = partition_names(log_dir)?;
         let deleted = logs.filter(|(_, kind)| *kind == PartitionDirectoryKind::Deleted);
         Ok(Self {
             recovery_points_at: modified(&log_dir.join(RECOVERY_POINTS)).ok(),

@@ -4,7 +4,7 @@
 
 use super::{Extent, LostEnd, power_loss};
 use crate::directory::LogDirectory;
-use crate::directory::contents::names_in;
+use crate::directory::contents::partition_names;
 use crate::{TopicPartition, disk};
 use protocol::ids::Offset;
 use std::io;
@@ -12,10 +12,7 @@ use std::io;
 impl LogDirectory {
     /// The partitions that have a directory of any kind here. That of a deleted or stray log explains a checkpoint.
     pub fn partitions_of_any_kind(&self) -> io::Result<Vec<TopicPartition>> {
-        let names = names_in(self.path())?;
-        let logs = names.iter();
-        let logs = logs.filter_map(|it| TopicPartition::from_directory_name(it));
-        Ok(logs.map(|(partition, _)| partition).collect())
+        Ok(partition_names(self.path())?.map(|it| it.0).collect())
     }
 
     /// For a partition that has no directory on the node. Returns whether the checkpoints here show a loss.

@@ -1,6 +1,7 @@
 //! Keeps the damaged files of a broker's copy of the metadata log as `<name>.damaged`, which neither chiplog nor Kafka
 //! reads. An earlier file of that name is replaced. Blocking.
 
+use crate::open::leftover_files;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -9,7 +10,6 @@ use protocol::ids::Offset;
 use super::quorum_state;
 use super::snapshot::{self, MetadataSnapshotId};
 use crate::disk;
-use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
 
 const COPY_CHUNK_BYTES: usize = 1 << 20;
 
@@ -25,16 +25,7 @@ pub fn set_snapshot_aside(directory: &Path, id: MetadataSnapshotId) -> io::Resul
 
 /// Copies the segment that has the offset `from`, and the later ones.
 pub fn copy_segments(directory: &Path, from: Offset) -> io::Result<()> {
-    let mut segments = Vec::new();
-    for entry in disk::list(directory)? {
-        if let Some(file) = entry.file_name().to_str().and_then(SegmentFileName::parse)
-            && file.kind == SegmentFileKind::Log
-            && file.stage == SegmentFileStage::Current
-        {
-            segments.push((file.base_offset, entry.path()));
-        }
-    }
-    segments.sort();
+    let segments = leftover_files::segments(directory)?;
     let later = segments.partition_point(|(base, _)| *base <= from);
     for (_, path) in segments.iter().skip(later.saturating_sub(1)) {
         let to = damaged_path(path);

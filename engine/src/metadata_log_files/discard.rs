@@ -1,5 +1,6 @@
 //! Leaves a voter with an empty metadata log, which it fetches again. Blocking.
 
+use crate::directory::preview::metadata_log;
 use crate::disk::error::if_valid;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use crate::disk::atomic_file::sync_directory;
 
 /// Creates the directory of a log that is gone.
 pub fn replace_missing(log_dir: &Path) -> io::Result<()> {
-    let directory = path(log_dir);
+    let directory = metadata_log(log_dir);
     remove_checkpoints(log_dir)?;
     disk::make_directory(&directory)?;
     KraftVoterCheckpoint::Lost.write(&directory)?;
@@ -20,7 +21,7 @@ pub fn replace_missing(log_dir: &Path) -> io::Result<()> {
 
 /// Moves the log's files into a subdirectory, and returns that. After a crash the node does not start until this is repeated.
 pub fn move_aside(log_dir: &Path, now_ms: i64) -> io::Result<PathBuf> {
-    let directory = path(log_dir);
+    let directory = metadata_log(log_dir);
     KraftVoterCheckpoint::Superseded.write(&directory)?;
     let kept = directory.join(format!("discarded-{now_ms}"));
     disk::make_directory(&kept)?;
@@ -47,8 +48,4 @@ fn remove_checkpoints(log_dir: &Path) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-fn path(log_dir: &Path) -> PathBuf {
-    log_dir.join(format!("{METADATA_TOPIC}-0"))
 }

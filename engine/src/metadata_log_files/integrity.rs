@@ -5,16 +5,17 @@
 //! last write: its end is missing, or blocks of it are zeroes. Whatever else is missing or damaged had
 //! been stored durably. Blocking; only reads.
 
+use crate::directory::preview::metadata_log;
 use crate::directory::{METADATA_TOPIC, RECOVERY_POINTS, checkpoint};
 use crate::disk;
 use crate::disk::error::if_valid;
-use crate::metadata_log_files::snapshot::MetadataSnapshotId;
-use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
+use crate::metadata_log_files::snapshot;
+use crate::open::leftover_files;
 use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader, BatchView, LOG_OVERHEAD};
 use protocol::ids::{Offset, Position};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// A disk writes blocks of this size or a multiple of it.
 const BLOCK_BYTES: usize = 512;
@@ -32,23 +33,12 @@ pub(crate) enum MetadataLogIntegrity {
 
 /// Checks the metadata log of a log directory.
 pub(crate) fn check(log_directory: &Path) -> io::Result<MetadataLogIntegrity> {
-    let directory = log_directory.join(format!("{METADATA_TOPIC}-0"));
-    let mut segments: Vec<(Offset, PathBuf)> = Vec::new();
-    let mut snapshot = None;
-    for entry in disk::list(&directory)? {
-        let name = entry.file_name();
-        let name = name.to_str().unwrap_or_default();
-        if let Some((id, ".checkpoint")) = MetadataSnapshotId::parse(name) {
-            snapshot = snapshot.max(Some(id.offset));
-        }
-        if let Some(file) = SegmentFileName::parse(name)
-            && file.kind == SegmentFileKind::Log
-            && file.stage == SegmentFileStage::Current
-        {
-            segments.push((file.base_offset, entry.path()));
-        }
-    }
-    segments.sort();
+    let directory = metadata_log(log_directory);
+    let segments = leftover_files::segments(&directory)?;
+    let snapshot = snapshot::complete(&directory)?
+        .iter()
+        .map(|it| it.offset)
+        .max();
     // The snapshot has what is before it.
     let first = segments.partition_point(|(base, _)| Some(*base) <= snapshot);
     let mut end = snapshot;

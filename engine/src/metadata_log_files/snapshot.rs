@@ -4,6 +4,7 @@
 //! a temporary file, synced and renamed, so a file with the final name is complete. Blocking: for
 //! start-up and `ring::offload`.
 
+use crate::directory::contents::names_in;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::disk::atomic_file::sync_directory;
@@ -70,6 +71,18 @@ pub fn list(directory: &Path) -> io::Result<Vec<MetadataSnapshotId>> {
     }
     found.sort_unstable();
     Ok(found)
+}
+
+/// The complete snapshots, in any order. Changes no file.
+pub(crate) fn complete(directory: &Path) -> io::Result<Vec<MetadataSnapshotId>> {
+    let id = |name: String| {
+        Some(
+            MetadataSnapshotId::parse(&name)
+                .filter(|it| it.1 == SUFFIX)?
+                .0,
+        )
+    };
+    Ok(names_in(directory)?.into_iter().filter_map(id).collect())
 }
 
 /// Writes a durable snapshot. The file is read-only, as in Kafka.

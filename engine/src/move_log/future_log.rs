@@ -10,8 +10,8 @@ use crate::append::flush::LogFlushScope;
 use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
 use crate::append::{AppendError, AppendOrigin, AppendRequest};
 use crate::config::LogConfig;
+use crate::directory::contents::partition_names;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
-use crate::directory::scan_partitions::partition_of;
 use crate::directory::{
     CHECKPOINTS, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LogDirectory, PartitionCheckpoint,
     RECOVERY_POINTS, checkpoint, partition_files,
@@ -83,11 +83,7 @@ impl LogDirectory {
     /// The copies in this directory, with their topic ids.
     pub fn future_logs(&self) -> io::Result<Vec<FutureLogOnDisk>> {
         let mut found = Vec::new();
-        for entry in disk::list(self.path())? {
-            let Some(partition) = partition_of(&entry, PartitionDirectoryKind::Future)? else {
-                continue;
-            };
-            let path = entry.path();
+        for (partition, path) in self.logs_of(PartitionDirectoryKind::Future)? {
             let topic_id = partition_files::read_topic_id(&path)?;
             found.push(FutureLogOnDisk {
                 partition,
@@ -95,21 +91,14 @@ impl LogDirectory {
                 path,
             });
         }
-        found.sort_by(|a, b| (&a.partition, &a.path).cmp(&(&b.partition, &b.path)));
         Ok(found)
     }
 
     /// Whether a deleted log of this partition waits here for its removal: after a completed move
     /// or a deletion.
     pub fn has_deleted(&self, partition: &TopicPartition) -> io::Result<bool> {
-        let is_it = |entry: std::fs::DirEntry| {
-            let name = entry.file_name();
-            let parsed = name.to_str().and_then(TopicPartition::from_directory_name);
-            parsed.is_some_and(|(of, kind)| {
-                of == *partition && kind == PartitionDirectoryKind::Deleted
-            })
-        };
-        Ok(disk::list(self.path())?.into_iter().any(is_it))
+        let deleted = (partition.clone(), PartitionDirectoryKind::Deleted);
+        Ok(partition_names(self.path())?.any(|it| it == deleted))
     }
 
     /// Creates a copy. A failed attempt leaves no files. The directory's checkpoints must not be

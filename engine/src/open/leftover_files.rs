@@ -6,6 +6,7 @@
 //! change. The other `.swap` files are complete: the segments that they replace are removed, and
 //! the files renamed.
 
+use crate::directory::contents::names_in;
 use crate::directory::partition_files;
 use crate::disk;
 use crate::disk::atomic_file;
@@ -18,7 +19,7 @@ use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileSta
 use crate::tiered::restart;
 use protocol::ids::{Offset, Position};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Cleans up a directory and returns the remaining segment files.
 pub(crate) fn clean_up(directory: &Path) -> io::Result<Vec<SegmentFileName>> {
@@ -103,11 +104,16 @@ fn rename_all(directory: &Path, swaps: &[SegmentFileName]) -> io::Result<()> {
 
 /// The segments' files, of every stage.
 pub(crate) fn list(directory: &Path) -> io::Result<Vec<SegmentFileName>> {
-    let mut files = Vec::new();
-    for entry in disk::list(directory)? {
-        files.extend(entry.file_name().to_str().and_then(SegmentFileName::parse));
-    }
-    Ok(files)
+    let names = names_in(directory)?.into_iter();
+    Ok(names.filter_map(|it| SegmentFileName::parse(&it)).collect())
+}
+
+/// The base offsets and the files of a log's segments, in order.
+pub(crate) fn segments(directory: &Path) -> io::Result<Vec<(Offset, PathBuf)>> {
+    let files = list(directory)?.into_iter().filter(|it| it.is_segment());
+    let mut segments = Vec::from_iter(files.map(|it| (it.base_offset, it.within(directory))));
+    segments.sort();
+    Ok(segments)
 }
 
 fn next_offset(path: &Path, base_offset: Offset) -> io::Result<Offset> {

@@ -108,6 +108,11 @@ impl SegmentFileName {
         })
     }
 
+    /// Whether this is the file of batches of a segment that is in use.
+    pub(crate) fn is_segment(self) -> bool {
+        self.kind == SegmentFileKind::Log && self.stage == SegmentFileStage::Current
+    }
+
     /// The file's path in a partition's directory.
     pub(crate) fn within(self, directory: &Path) -> PathBuf {
         let number = match self.stage {

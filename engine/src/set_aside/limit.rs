@@ -4,12 +4,12 @@
 
 use super::expiry::Extent;
 use super::{Cause, DIRECTORY, SetAsideFile, list, unfinished};
+use crate::directory::contents::partition_names;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::directory::space::DiskSpace;
 use crate::disk::atomic_file;
 use crate::disk::error::if_found;
 use crate::segment::sealed::modified;
-use crate::verify::layout::{self, name_of};
 use protocol::ids::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
@@ -46,9 +46,7 @@ impl Inventory {
         now: TimestampMs,
     ) -> io::Result<()> {
         if !self.lock().is_listed {
-            let paths = layout::list(log_dir)?;
-            let names = paths.iter().map(|it| name_of(it));
-            let names = names.filter_map(TopicPartition::from_directory_name);
+            let names = partition_names(log_dir)?;
             let current = names.filter(|(_, kind)| *kind == PartitionDirectoryKind::Current);
             let mut known = self.lock();
             known.changed.extend(current.map(|(name, _)| name));

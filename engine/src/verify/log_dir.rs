@@ -3,9 +3,9 @@
 use super::layout::{Partition, Segment, list};
 use super::{Finding, Journals, Kind, Reader, spacing};
 use crate::directory::meta_properties::{self, MetaProperties};
+use crate::directory::preview::metadata_log;
 use crate::directory::{
-    CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, LOG_STARTS, METADATA_TOPIC, RECOVERY_POINTS,
-    checkpoint,
+    CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS, checkpoint,
 };
 use crate::segment::sealed::modified;
 use crate::{TopicPartition, disk};
@@ -107,10 +107,7 @@ impl LogDir {
     fn read_topic_ids(&self) -> io::Result<HashMap<String, Uuid>> {
         /// The version of the frame, the type of the record and its version.
         const TOPIC_RECORD: [u8; 3] = [1, 2, 0];
-        let log = Partition::read(
-            &self.path.join(format!("{METADATA_TOPIC}-0")),
-            Default::default(),
-        )?;
+        let log = Partition::read(&metadata_log(&self.path), Default::default())?;
         let snapshot = log
             .metadata_snapshots
             .last()

@@ -8,9 +8,9 @@ use crate::directory::partition_files::read_topic_id;
 use crate::disk::error::{if_found, if_valid};
 use crate::journal::Durability;
 use crate::journal::format::Entry;
-use crate::open::leftover_files;
+use crate::open::leftover_files::segments;
 use crate::open::recover_one_segment::has_legacy_crc;
-use crate::segment::file_name::{self, SegmentFileKind, SegmentFileStage};
+use crate::segment::file_name::{self, SegmentFileKind};
 use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, SegmentScanError};
 use crate::verify::log_dir::is_same_topic;
 use crate::{SliceBatch, disk};
@@ -77,7 +77,7 @@ impl<'a> Copying<'a> {
             return Ok(());
         };
         if self.end_offset.replace(end_offset).is_none() {
-            let bases = segments_in(&self.marked.directory)?;
+            let bases = segments(&self.marked.directory)?.into_iter().map(|it| it.0);
             self.next_segment = bases.filter(|it| *it > self.marked.marker.segment).min();
             if self.marked.is_of_other_topic()? {
                 self.copied = Copied::NoneOfOtherTopic;
@@ -181,10 +181,10 @@ pub(super) fn end_of(entries: &[Entry<'_>]) -> Option<Offset> {
 
 /// Whether the batches of a log's last segment end at one of these positions.
 pub(super) fn ends_at(log: &Path, positions: &BTreeSet<u64>) -> io::Result<bool> {
-    let Some(base) = segments_in(log)?.max() else {
+    let Some((base, path)) = segments(log)?.pop() else {
         return Ok(false);
     };
-    let file = disk::open_to_read(&file_name::path(log, base, SegmentFileKind::Log))?;
+    let file = disk::open_to_read(&path)?;
     Ok(positions.contains(&batches_end(&file, base, disk::length(&file)?)?))
 }
 
@@ -198,14 +198,6 @@ fn batches_end(file: &File, base: Offset, position: u64) -> io::Result<u64> {
         true => Ok(position.min(intact_end(file, base)?.0.0.into())),
         false => Ok(position),
     }
-}
-
-/// The base offsets of a log's segments.
-fn segments_in(log: &Path) -> io::Result<impl Iterator<Item = Offset>> {
-    let files = leftover_files::list(log)?.into_iter();
-    let segments =
-        files.filter(|it| (it.kind, it.stage) == (SegmentFileKind::Log, SegmentFileStage::Current));
-    Ok(segments.map(|it| it.base_offset))
 }
 
 /// The place after the segment's intact batches. Reads all of them.
