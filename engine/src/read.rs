@@ -26,7 +26,7 @@ use crate::index::mapped::MappedIndex;
 use crate::index::repair;
 use crate::journal::attachment::Attachment;
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation};
+use crate::read::batch_walk::BatchLocation;
 use crate::read::cursors::Cursors;
 use crate::read::log_slice::LogSlice;
 use crate::read::search::{BatchSearchResult, find, find_from};
@@ -360,8 +360,10 @@ impl PendingLogRead {
                 IndexedPositionWithOffsetBounds::BEGINNING
             }
         };
-        let walk = BatchHeaderWalk::new(repaired.position, view.end);
-        find(&view.file, walk, |b| b.last_offset >= offset).await
+        find(&view.file, repaired.position..view.end, |b| {
+            b.last_offset >= offset
+        })
+        .await
     }
 
     /// The last known batch start at or before `reach`.

@@ -8,7 +8,7 @@ use crate::directory::{checkpoint, partition_files};
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::read::batch_walk::find_blocking;
 use crate::segment::file_name::{self, SegmentFileKind};
 use protocol::batch::LEADER_EPOCH_AT;
 use protocol::ids::{LeaderEpoch, Offset, Position};
@@ -45,7 +45,7 @@ impl Log {
             let path = file_name::path(&self.directory, base, SegmentFileKind::Log);
             let file = disk::open_to_change(&path)?;
             let mut written = Ok(());
-            find_blocking(&file, BatchHeaderWalk::new(Position::ZERO, end), |batch| {
+            find_blocking(&file, Position::ZERO..end, |batch| {
                 // Messages of formats 0 and 1 have no epoch.
                 if let Some(header) = batch.header.filter(|_| batch.last_offset >= from) {
                     start.get_or_insert(header.base_offset);
@@ -82,8 +82,10 @@ impl Log {
         self.journaling.write_pending()?;
         let path = file_name::path(&self.directory, base, SegmentFileKind::Log);
         let file = disk::open_to_read(&path)?;
-        let walk = BatchHeaderWalk::new(Position::ZERO, end);
-        let Some(first) = find_blocking(&file, walk, |batch| batch.last_offset >= from)? else {
+        let Some(first) = find_blocking(&file, Position::ZERO..end, |batch| {
+            batch.last_offset >= from
+        })?
+        else {
             return Ok(());
         };
         let base = first.header.map_or(base, |header| header.base_offset);

@@ -14,7 +14,7 @@ pub(crate) mod restart;
 pub(crate) mod snapshots;
 
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::read::batch_walk::find_blocking;
 use protocol::batch::BatchHeader;
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
 use std::io;
@@ -107,7 +107,7 @@ impl Log {
             }
             _ => (active.shared().clone(), active.end()),
         };
-        find_blocking(file, BatchHeaderWalk::new(Position::ZERO, end), |batch| {
+        find_blocking(file, Position::ZERO..end, |batch| {
             last = batch.header;
             false
         })?;

@@ -19,7 +19,7 @@ use crate::index::transactions;
 use crate::log::Log;
 use crate::open::active_segment::open_active;
 use crate::producers::load::ProducerStateRebuildParams;
-use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
+use crate::read::batch_walk::{BatchLocation, find_blocking};
 use crate::segment::active::{ActiveSegment, SegmentSearchStart};
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::removal::DelayedFileRemoval;
@@ -258,8 +258,7 @@ impl Log {
             );
             start = IndexedPositionWithOffsetBounds::BEGINNING;
         }
-        let walk = BatchHeaderWalk::new(start.position, end);
-        find_blocking(log, walk, |b| b.last_offset >= target)
+        find_blocking(log, start.position..end, |b| b.last_offset >= target)
     }
 
     fn reopen(&self, base: Offset, now: TimestampMs) -> io::Result<ActiveSegment> {
@@ -330,8 +329,7 @@ fn add_later_timestamps(active: &mut ActiveSegment) -> io::Result<()> {
         SegmentSearchStart::InFile => Position::ZERO,
     };
     let (rule, base) = (&mut active.rule, active.base_offset);
-    let walk = BatchHeaderWalk::new(start, active.file.end());
-    find_blocking(active.file.shared(), walk, |batch| {
+    find_blocking(active.file.shared(), start..active.file.end(), |batch| {
         if relative(batch.last_offset, base).is_some() {
             rule.add_timestamp(batch.max_timestamp, batch.last_offset);
         }

@@ -3,7 +3,7 @@
 
 use crate::config::LogConfig;
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::read::batch_walk::find_blocking;
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::{Offset, Position, TimestampMs};
 use std::io;
@@ -112,8 +112,11 @@ impl PlannedCompactionDirtyRangeCheck {
             return Ok(false);
         }
         for segment in &self.sealed[self.floor(first_dirty)..] {
-            let walk = BatchHeaderWalk::new(Position::ZERO, segment.end);
-            let first = find_blocking(segment.file_blocking()?, walk, |_| true)?;
+            let first = find_blocking(
+                segment.file_blocking()?,
+                Position::ZERO..segment.end,
+                |_| true,
+            )?;
             if first.is_some_and(|batch| (1..latest).contains(&batch.max_timestamp.0)) {
                 return Ok(true);
             }

@@ -28,10 +28,11 @@ use crate::log::Log;
 use crate::read::batch_walk::BatchLocation;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind;
-use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, SegmentScanError};
+use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use crate::segment::sealed::{SealedSegment, modified};
 use protocol::batch::BatchView;
 use protocol::ids::{Offset, Position, ProducerId, TimestampMs};
+use protocol::log_entry::BatchOrLegacyMessage;
 use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::path::Path;
@@ -242,15 +243,15 @@ impl LogCompactionRun {
             let next = dirty.get(at + 1).map_or(end, |s| s.base_offset);
             let from = segment.floor_position_blocking(first_dirty)?;
             let whole = self.each_batch(segment, from, |found| match found {
-                ScannedBatchOrLegacyMessage::Batch(batch) => read_batch_keys(
+                BatchOrLegacyMessage::Batch(batch) => read_batch_keys(
                     batch,
                     first_dirty,
                     &mut transactions,
                     &mut keys,
                     &mut scratch,
                 ),
-                ScannedBatchOrLegacyMessage::Legacy(message) => {
-                    read_message_key(message, first_dirty, &mut keys)
+                BatchOrLegacyMessage::Message(_) => {
+                    read_message_key(found.bytes(), first_dirty, &mut keys)
                 }
             })?;
             if !whole {
@@ -313,18 +314,17 @@ impl LogCompactionRun {
                 false => CompactionKeepOrRemoveTombstones::Remove,
             };
             self.each_batch(segment, Position::ZERO, |found| {
-                let (kept, bytes) = match found {
-                    ScannedBatchOrLegacyMessage::Batch(batch) => (
-                        rules.retain(batch, transactions, &mut stay_aborted, &mut scratch)?,
-                        batch.bytes,
-                    ),
-                    ScannedBatchOrLegacyMessage::Legacy(message) => {
-                        (rules.retain_legacy(message, tombstones)?, *message)
+                let kept = match found {
+                    BatchOrLegacyMessage::Batch(batch) => {
+                        rules.retain(batch, transactions, &mut stay_aborted, &mut scratch)?
+                    }
+                    BatchOrLegacyMessage::Message(_) => {
+                        rules.retain_legacy(found.bytes(), tombstones)?
                     }
                 };
                 let bytes = match &kept {
                     CompactionBatchFilterOutcome::Nothing => return Ok(true),
-                    CompactionBatchFilterOutcome::Whole => bytes,
+                    CompactionBatchFilterOutcome::Whole => found.bytes(),
                     CompactionBatchFilterOutcome::Rewritten(bytes) => bytes,
                 };
                 kept_bytes += bytes.len();
@@ -386,19 +386,17 @@ impl LogCompactionRun {
         &self,
         segment: &Arc<SealedSegment>,
         from: Position,
-        mut each: impl FnMut(&ScannedBatchOrLegacyMessage<'_>) -> io::Result<bool>,
+        mut each: impl FnMut(&BatchOrLegacyMessage<'_>) -> io::Result<bool>,
     ) -> io::Result<bool> {
         let block_bytes = self.limits.io_buffer_bytes / 2;
         let file = segment.file_blocking()?;
         let mut scan =
             SegmentBatchScanner::new(file, from, segment.end).with_block_bytes(block_bytes);
         let mut unthrottled_bytes = 0;
-        let unreadable = |stopped| unreadable(segment, stopped);
+        let unreadable =
+            |error: SegmentScanError| error.in_file(&segment.path(SegmentFileKind::Log));
         while let Some(found) = scan.next_of_any_format().map_err(unreadable)? {
-            unthrottled_bytes += match &found {
-                ScannedBatchOrLegacyMessage::Batch(batch) => batch.bytes.len(),
-                ScannedBatchOrLegacyMessage::Legacy(message) => message.len(),
-            };
+            unthrottled_bytes += found.bytes().len();
             if !each(&found)? {
                 return Ok(false);
             }
@@ -455,15 +453,4 @@ fn read_message_key(
         keys.mark_processed_to(found.last_offset);
     }
     Ok(true)
-}
-
-fn unreadable(segment: &SealedSegment, stopped: SegmentScanError) -> io::Error {
-    match stopped {
-        SegmentScanError::Io(error) => error,
-        SegmentScanError::Damaged(position, error) => {
-            let path = segment.path(SegmentFileKind::Log);
-            let path = path.display();
-            damaged(format!("{path} at position {position}: {error}"))
-        }
-    }
 }

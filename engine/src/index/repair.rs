@@ -16,7 +16,7 @@ use crate::index::entry::{
 };
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndexEntries;
-use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
+use crate::read::batch_walk::{BatchLocation, find_blocking};
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use crate::segment::sealed::SealedSegment;
@@ -82,8 +82,7 @@ impl<F: AsFd> SegmentReaderForIndexValidation<F> {
             return Ok(true);
         }
         let mut first = None;
-        let walk = BatchHeaderWalk::new(floor.position, self.end);
-        let walked = find_blocking(&self.file, walk, |batch| {
+        let walked = find_blocking(&self.file, floor.position..self.end, |batch| {
             let is_second = first.is_some();
             first.get_or_insert(*batch);
             // Arbitrary data often looks like a message of an old format, but rarely two messages
@@ -101,9 +100,7 @@ impl<F: AsFd> SegmentReaderForIndexValidation<F> {
         start: Position,
     ) -> io::Result<bool> {
         let offset = self.base_offset + i64::from(entry.relative_offset);
-        let found = find_blocking(&self.file, BatchHeaderWalk::new(start, self.end), |b| {
-            b.last_offset >= offset
-        });
+        let found = find_blocking(&self.file, start..self.end, |b| b.last_offset >= offset);
         Ok(if_valid(found)?.flatten().is_some_and(|b| {
             let begins = b.header.map_or(b.last_offset, |header| header.base_offset);
             // For old formats, the start of a message set is unknown.
@@ -114,8 +111,7 @@ impl<F: AsFd> SegmentReaderForIndexValidation<F> {
     /// Builds the content of both indexes from the batch headers.
     pub(crate) fn build(&self, index_interval_bytes: u32) -> io::Result<OffsetAndTimeIndexBuilder> {
         let mut indexes = OffsetAndTimeIndexBuilder::new(self.base_offset, index_interval_bytes);
-        let walk = BatchHeaderWalk::new(Position::ZERO, self.end);
-        let misplaced = find_blocking(&self.file, walk, |batch| {
+        let misplaced = find_blocking(&self.file, Position::ZERO..self.end, |batch| {
             if relative(batch.last_offset, self.base_offset).is_none() {
                 return true;
             }

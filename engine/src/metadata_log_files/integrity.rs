@@ -15,6 +15,7 @@ use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader, BatchView, LOG_OVERHEAD};
 use protocol::ids::{Offset, Position};
 use std::io;
+use std::ops::ControlFlow;
 use std::path::Path;
 
 /// A disk writes blocks of this size or a multiple of it.
@@ -99,16 +100,15 @@ fn scan(path: &Path, base: Offset) -> io::Result<Result<ValidSegmentPrefix, Stri
         end: base,
         ends_with_zeroes: true,
     };
-    loop {
-        match scan.next() {
-            Ok(Some((at, batch))) => {
-                valid.bytes = at.0 + batch.header.size() as u32;
-                valid.end = batch.header.next_offset();
-            }
-            Ok(None) => return Ok(Ok(valid)),
-            Err(SegmentScanError::Io(error)) => return Err(error),
-            Err(SegmentScanError::Damaged(..)) => break,
-        }
+    let scanned = scan.try_for_each(|batch| {
+        valid.end = batch.header.next_offset();
+        ControlFlow::Continue(())
+    });
+    valid.bytes = scan.position().0;
+    match scanned {
+        Ok(_) => return Ok(Ok(valid)),
+        Err(SegmentScanError::Io(error)) => return Err(error),
+        Err(SegmentScanError::Damaged(..)) => {}
     }
     let mut rest = vec![0; (length - valid.bytes) as usize];
     disk::read_exact_at(&file, &mut rest, u64::from(valid.bytes))?;

@@ -8,7 +8,7 @@ use crate::directory::contents::names_in;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::disk::atomic_file::sync_directory;
-use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
+use crate::segment::scan::SegmentBatchScanner;
 use protocol::batch::BatchView;
 use protocol::ids::{LeaderEpoch, Offset, Position};
 use std::io;
@@ -142,19 +142,8 @@ pub fn read_file(
     let file = disk::open_to_read(path)?;
     let end = u32::try_from(disk::length(&file)?).map_err(io::Error::other)?;
     let mut scan = SegmentBatchScanner::new(&file, Position::ZERO, Position(end));
-    loop {
-        match scan.next() {
-            Ok(Some((_, batch))) if each(&batch).is_break() => return Ok(()),
-            Ok(Some(_)) => {}
-            Ok(None) => return Ok(()),
-            Err(SegmentScanError::Io(error)) => return Err(error),
-            Err(SegmentScanError::Damaged(position, why)) => {
-                let path = path.display();
-                let text = format!("{path}: invalid batch at position {position}: {why}");
-                return Err(io::Error::new(io::ErrorKind::InvalidData, text));
-            }
-        }
-    }
+    let scanned = scan.try_for_each(each);
+    scanned.map(drop).map_err(|error| error.in_file(path))
 }
 
 /// Removes a snapshot.

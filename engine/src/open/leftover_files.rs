@@ -13,7 +13,7 @@ use crate::disk::atomic_file;
 use crate::disk::atomic_file::sync_directory;
 use crate::journal::format::Marker;
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::read::batch_walk::find_blocking;
 use crate::segment::file_name::SegmentFileStage::{Cleaned, Swap};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
 use crate::tiered::restart;
@@ -120,7 +120,7 @@ fn next_offset(path: &Path, base_offset: Offset) -> io::Result<Offset> {
     let file = disk::open_to_read(path)?;
     let end = Position(u32::try_from(disk::length(&file)?).map_err(io::Error::other)?);
     let mut next = base_offset;
-    find_blocking(&file, BatchHeaderWalk::new(Position::ZERO, end), |batch| {
+    find_blocking(&file, Position::ZERO..end, |batch| {
         next = batch.last_offset.next();
         false
     })?;

@@ -2,11 +2,11 @@
 //!
 //! Blocking.
 
-use crate::disk;
+use crate::disk::error::path_of;
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::read::batch_walk::find_blocking;
 use crate::segment::active::SegmentSearchStart;
-use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
+use crate::segment::scan::SegmentBatchScanner;
 use protocol::batch::BatchView;
 use protocol::ids::{Offset, Position};
 use ring::file::File;
@@ -71,23 +71,11 @@ fn replay_stretch(
     from: Offset,
     each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
 ) -> io::Result<ControlFlow<()>> {
-    let first = find_blocking(file, BatchHeaderWalk::new(start, end), |b| {
-        b.last_offset >= from
-    })?;
+    let first = find_blocking(file, start..end, |b| b.last_offset >= from)?;
     let Some(first) = first else {
         return Ok(ControlFlow::Continue(()));
     };
     let mut scan = SegmentBatchScanner::new(file, first.position, end);
-    loop {
-        match scan.next() {
-            Ok(Some((_, batch))) if each(&batch).is_break() => return Ok(ControlFlow::Break(())),
-            Ok(Some(_)) => {}
-            Ok(None) => return Ok(ControlFlow::Continue(())),
-            Err(SegmentScanError::Io(error)) => return Err(error),
-            Err(SegmentScanError::Damaged(position, why)) => {
-                let what = format!("invalid batch at position {position}: {why}");
-                return Err(disk::invalid(file, what));
-            }
-        }
-    }
+    scan.try_for_each(each)
+        .map_err(|error| error.in_file(&path_of(file)))
 }

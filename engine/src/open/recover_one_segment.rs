@@ -14,15 +14,16 @@ use crate::index::entry::{
 };
 use crate::index::repair::OffsetAndTimeIndexBuilder;
 use crate::leader_epochs::LeaderEpochCache;
-use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
+use crate::read::batch_walk::{BatchLocation, find_blocking};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind;
-use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, SegmentScanError};
+use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader, LOG_OVERHEAD};
-use protocol::checksum::crc32;
 use protocol::ids::{Offset, Position};
+use protocol::log_entry::BatchOrLegacyMessage;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 
 /// The result of a segment's recovery.
@@ -79,8 +80,7 @@ pub(crate) fn recover_segment(
     if recovery_point > base_offset {
         let start = resume_at_entry(directory, &file, recovery_point, fresh.clone());
         let (resumed, start) = start.unwrap_or((fresh, Position::ZERO));
-        let durable = BatchHeaderWalk::new(start, end);
-        if let Some(walked) = walk_durable(&file, durable, recovery_point, resumed, epochs) {
+        if let Some(walked) = walk_durable(&file, start..end, recovery_point, resumed, epochs) {
             (indexes, from) = walked;
         }
     }
@@ -152,26 +152,11 @@ fn is_zeroes_ahead(file: &File, from: Position, end: Position) -> io::Result<boo
 
 /// Locates a batch, or returns why it is invalid. For messages of formats 0 and 1, also checks the
 /// CRC (IEEE, over all following bytes). Zeroes look like format 0, but have an invalid length.
-fn locate(
-    scanned: &ScannedBatchOrLegacyMessage<'_>,
-    position: Position,
-) -> Result<BatchLocation, String> {
-    let bytes = match scanned {
-        ScannedBatchOrLegacyMessage::Batch(batch) => batch.bytes,
-        ScannedBatchOrLegacyMessage::Legacy(message) => {
-            if !has_legacy_crc(message) {
-                return Err("the CRC is wrong".to_owned());
-            }
-            message
-        }
-    };
-    BatchLocation::parse(bytes, position).map_err(|error| error.to_string())
-}
-
-/// Whether a message of format 0 or 1 has the right CRC.
-pub(crate) fn has_legacy_crc(message: &[u8]) -> bool {
-    const COVERED_FROM: usize = LOG_OVERHEAD + 4;
-    message[LOG_OVERHEAD..COVERED_FROM] == crc32(&message[COVERED_FROM..]).to_be_bytes()
+fn locate(scanned: &BatchOrLegacyMessage<'_>, position: Position) -> Result<BatchLocation, String> {
+    if matches!(scanned, BatchOrLegacyMessage::Message(it) if it.check_crc().is_err()) {
+        return Err("the CRC is wrong".to_owned());
+    }
+    BatchLocation::parse(scanned.bytes(), position).map_err(|error| error.to_string())
 }
 
 /// Resumes at the last index entry below the recovery point, if the index files are valid and the
@@ -226,13 +211,13 @@ fn resume_at_entry(
 /// must be checked.
 fn walk_durable(
     file: &File,
-    walk: BatchHeaderWalk,
+    positions: Range<Position>,
     recovery_point: Offset,
     mut indexes: SegmentRecoveryProgress,
     epochs: &mut LeaderEpochCache,
 ) -> Option<(SegmentRecoveryProgress, Position)> {
     let (mut sound, mut end) = (true, None);
-    let last = find_blocking(file, walk, |batch| {
+    let last = find_blocking(file, positions, |batch| {
         if batch.last_offset >= recovery_point {
             end = Some(batch.position);
             return true;

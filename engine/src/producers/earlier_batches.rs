@@ -9,7 +9,7 @@ use crate::append::check_batches_and_enqueue::QueuedAppend;
 use crate::append::finish::CompletedAppend;
 use crate::log::Log;
 use crate::producers::entry::{BATCHES_REMEMBERED, ProducerBatchMetadata};
-use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::read::batch_walk::find_blocking;
 use crate::read::offset_lookup::ActiveSegmentLookupView;
 use crate::segment::sealed::SealedSegment;
 use protocol::batch::BatchHeader;
@@ -109,7 +109,7 @@ impl BatchSearch {
             ),
         };
         let mut found = Vec::new();
-        find_blocking(file, BatchHeaderWalk::new(from, end), |batch| {
+        find_blocking(file, from..end, |batch| {
             *bytes += u64::from(batch.bytes);
             if let Some(header) = batch.header
                 && offsets.contains(&batch.last_offset)

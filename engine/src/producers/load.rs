@@ -14,7 +14,7 @@ use crate::producers::entry::{
 };
 use crate::producers::snapshot;
 use crate::producers::table::ProducerStateTable;
-use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
+use crate::read::batch_walk::{BatchLocation, find_blocking};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::Snapshot;
 use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
@@ -211,15 +211,14 @@ impl ProducerStateRebuildParams<'_> {
 /// Replays a part of a segment, and returns the entries for its index of aborted transactions.
 pub(crate) fn replay_segment(
     file: &impl AsFd,
-    positions: Range<Position>,
+    mut positions: Range<Position>,
     from: Offset,
     producers: &mut ProducerStateTable,
 ) -> io::Result<Vec<u8>> {
-    let mut walk = BatchHeaderWalk::new(positions.start, positions.end);
     let mut aborted = Vec::new();
     loop {
         // For data batches the header is enough; markers are read in full.
-        let marker = find_blocking(file, walk, |batch| {
+        let marker = find_blocking(file, positions.clone(), |batch| {
             let Some(header) = batch.header.filter(|h| h.has_producer()) else {
                 return false;
             };
@@ -238,7 +237,7 @@ pub(crate) fn replay_segment(
         replay_marker(file, &marker, producers)?;
         aborted.extend(transactions::encode_staged(producers));
         producers.commit();
-        walk = walk.after(&marker);
+        positions.start = marker.end();
     }
 }
 

@@ -8,6 +8,7 @@ use crate::disk;
 use protocol::batch::{BatchError, BatchHeader, LOG_OVERHEAD, MAGIC_AT};
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
 use std::io;
+use std::ops::Range;
 
 /// Size of a block: the usual distance between two index entries.
 pub(crate) const BLOCK_BYTES: usize = 4096;
@@ -87,16 +88,8 @@ pub(crate) struct BatchHeaderWalk {
 
 impl BatchHeaderWalk {
     /// A walk from the beginning of a batch to `end`, which is the end of a batch.
-    pub(crate) fn new(from: Position, end: Position) -> Self {
-        Self { next: from, end }
-    }
-
-    /// A walk that continues after a batch.
-    pub(crate) fn after(self, batch: &BatchLocation) -> Self {
-        Self {
-            next: batch.end(),
-            end: self.end,
-        }
+    pub(crate) fn new(Range { start, end }: Range<Position>) -> Self {
+        Self { next: start, end }
     }
 
     /// The position and size of the block that it needs next; `None` at its end.
@@ -148,10 +141,10 @@ fn damaged(position: Position, what: &dyn std::fmt::Display) -> io::Error {
 /// Walks to the first batch that `wanted` accepts, with blocking reads.
 pub(crate) fn find_blocking(
     file: impl std::os::fd::AsFd,
-    mut walk: BatchHeaderWalk,
+    positions: Range<Position>,
     mut wanted: impl FnMut(&BatchLocation) -> bool,
 ) -> io::Result<Option<BatchLocation>> {
-    let mut block = [0; BLOCK_BYTES];
+    let (mut walk, mut block) = (BatchHeaderWalk::new(positions), [0; BLOCK_BYTES]);
     while let Some((position, bytes)) = walk.next_block() {
         disk::read_exact_at(&file, &mut block[..bytes], position)?;
         let found = walk.scan_block(&block[..bytes], &mut wanted);

@@ -14,7 +14,7 @@ use crate::index::repair;
 use crate::index::repair::SegmentReaderForIndexValidation;
 use crate::journal::attachment::Attachment;
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
+use crate::read::batch_walk::{BatchLocation, find_blocking};
 use crate::read::first_record::{first_in_memory, record_since};
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::record_times::RecordTimes;
@@ -275,12 +275,12 @@ impl TimestampSearch {
             (b.max_timestamp >= target || (b.header.is_some() && b.position >= unindexed))
                 && b.last_offset >= self.log_start
         };
-        let mut walk = BatchHeaderWalk::new(indexed.min(unindexed), end);
-        while let Some(batch) = find_blocking(file, walk, wanted)? {
+        let mut next = indexed.min(unindexed);
+        while let Some(batch) = find_blocking(file, next..end, wanted)? {
             if let Some(found) = record_since(file, &batch, self.log_start, target)? {
                 return Ok(Some(found));
             }
-            walk = walk.after(&batch);
+            next = batch.end();
         }
         Ok(None)
     }

@@ -6,9 +6,10 @@ use crate::disk;
 use crate::index::entry::IndexedPositionWithOffsetBounds;
 use crate::read::batch_walk::{BLOCK_BYTES, BatchHeaderWalk, BatchLocation};
 use protocol::batch::BATCH_OVERHEAD;
-use protocol::ids::Offset;
+use protocol::ids::{Offset, Position};
 use ring::file::File;
 use std::io;
+use std::ops::Range;
 
 /// The result of a search that started at an index entry.
 pub(super) enum BatchSearchResult {
@@ -34,8 +35,7 @@ pub(super) async fn find_from(
         }
         batch.last_offset >= offset
     };
-    let walk = BatchHeaderWalk::new(floor.position, view.end);
-    let found = find(&view.file, walk, is_wanted).await;
+    let found = find(&view.file, floor.position..view.end, is_wanted).await;
     let is_damaged = found
         .as_ref()
         .is_err_and(|error| error.kind() == io::ErrorKind::InvalidData);
@@ -54,9 +54,10 @@ pub(super) async fn find_from(
 /// Walks to the first batch that `wanted` accepts. Reads cached data without blocking.
 pub(super) async fn find(
     file: &File,
-    mut walk: BatchHeaderWalk,
+    positions: Range<Position>,
     mut wanted: impl FnMut(&BatchLocation) -> bool,
 ) -> io::Result<Option<BatchLocation>> {
+    let mut walk = BatchHeaderWalk::new(positions);
     loop {
         if let Some(batch) = find_cached(file, &mut walk, &mut wanted)? {
             return Ok(Some(batch));

@@ -1,6 +1,6 @@
 //! Lists the batches of a slice by their headers, for readers that send only some of them.
 
-use super::batch_walk::{BatchHeaderWalk, BatchLocation};
+use super::batch_walk::BatchLocation;
 use super::log_slice::LogSlice;
 use super::search::find;
 use protocol::batch::BatchHeader;
@@ -53,7 +53,8 @@ impl LogSlice {
             };
             end > self.len || visit(batch).is_break() || end == self.len
         };
-        let walk = BatchHeaderWalk::new(start, start + self.available_bytes);
-        find(&self.file, walk, is_last).await.map(drop)
+        find(&self.file, start..start + self.available_bytes, is_last)
+            .await
+            .map(drop)
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::disk::error::if_valid;
 use crate::index::entry::{OffsetIndexEntry, relative};
-use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
+use crate::read::batch_walk::{BatchLocation, find_blocking};
 use protocol::ids::{Offset, Position, TimestampMs};
 use std::io;
 
@@ -20,7 +20,7 @@ pub(crate) fn last_batch(
 ) -> io::Result<Option<Option<BatchLocation>>> {
     let start = newest.map_or(Position::ZERO, |entry| entry.position);
     let (mut first, mut last, mut sound) = (None, None, true);
-    let walked = find_blocking(file, BatchHeaderWalk::new(start, end), |batch| {
+    let walked = find_blocking(file, start..end, |batch| {
         // The CRC does not cover base offsets.
         let follows = last.is_none_or(|last: BatchLocation| last.last_offset < batch.last_offset);
         sound &= follows && relative(batch.last_offset, base).is_some();
@@ -40,7 +40,7 @@ pub(crate) fn first_timestamp(
     file: &std::fs::File,
     end: Position,
 ) -> io::Result<Option<TimestampMs>> {
-    let first = find_blocking(file, BatchHeaderWalk::new(Position::ZERO, end), |_| true);
+    let first = find_blocking(file, Position::ZERO..end, |_| true);
     Ok(unless_damaged(first)?.flatten().map(|b| b.max_timestamp))
 }
 

@@ -9,9 +9,10 @@
 
 use crate::append::record_rules::{DECOMPRESSED_BYTES_MAX, each_record};
 use crate::disk::stamp;
-use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, SegmentScanError};
+use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::{Position, TimestampMs};
+use protocol::log_entry::BatchOrLegacyMessage;
 use ring::LowPriorityThreadPool;
 use ring::file::File;
 use std::io;
@@ -189,7 +190,7 @@ impl Scanned {
         let mut scan = scan.with_block_bytes(HEAD_BYTES as usize);
         while self.end < to.min(end) {
             match scan.next_of_any_format() {
-                Ok(Some(ScannedBatchOrLegacyMessage::Batch(batch))) => {
+                Ok(Some(BatchOrLegacyMessage::Batch(batch))) => {
                     let _ = each_record(&batch, DECOMPRESSED_BYTES_MAX, |record| {
                         if record.timestamp > batch.header.max_timestamp {
                             self.add(record.timestamp);
@@ -197,7 +198,7 @@ impl Scanned {
                         ControlFlow::Continue(())
                     });
                 }
-                Ok(Some(ScannedBatchOrLegacyMessage::Legacy(_))) => {}
+                Ok(Some(BatchOrLegacyMessage::Message(_))) => {}
                 Ok(None) | Err(SegmentScanError::Damaged(..)) => self.end = end,
                 Err(SegmentScanError::Io(error)) => return Err(error),
             }

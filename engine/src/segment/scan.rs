@@ -4,12 +4,15 @@
 //! batch is larger, and never beyond the end of the file.
 
 use crate::disk;
+use crate::disk::error::invalid_file;
 use crate::read::batch_walk::BatchLocation;
 use protocol::batch::{BATCH_OVERHEAD, BatchError, BatchHeader, BatchView};
 use protocol::ids::Position;
-use protocol::legacy_record_set;
+use protocol::log_entry::BatchOrLegacyMessage;
 use std::io;
+use std::ops::ControlFlow;
 use std::os::fd::AsFd;
+use std::path::Path;
 
 const BLOCK_BYTES: usize = 1 << 20;
 
@@ -22,13 +25,16 @@ pub(crate) enum SegmentScanError {
     Damaged(Position, BatchError),
 }
 
-/// A batch, or a message of an old format.
-#[derive(Debug)]
-pub(crate) enum ScannedBatchOrLegacyMessage<'a> {
-    Batch(BatchView<'a>),
-    /// One message of formats 0 or 1, perhaps compressed with many inside. Its CRC is not checked
-    /// yet.
-    Legacy(&'a [u8]),
+impl SegmentScanError {
+    /// Damage becomes `InvalidData` of the file at `path`.
+    pub(crate) fn in_file(self, path: &Path) -> io::Error {
+        match self {
+            Self::Io(error) => error,
+            Self::Damaged(position, why) => {
+                invalid_file(path, format!("invalid batch at position {position}: {why}"))
+            }
+        }
+    }
 }
 
 /// A scan through a part of a segment.
@@ -65,59 +71,51 @@ impl<F: AsFd> SegmentBatchScanner<F> {
         }
     }
 
-    /// The next batch and its position; `None` at the end.
-    pub(crate) fn next(&mut self) -> Result<Option<(Position, BatchView<'_>)>, SegmentScanError> {
+    /// Calls `each` with the batches until it returns `Break`. A message of an old format is damage.
+    pub(crate) fn try_for_each(
+        &mut self,
+        mut each: impl FnMut(&BatchView<'_>) -> ControlFlow<()>,
+    ) -> Result<ControlFlow<()>, SegmentScanError> {
+        let size_of = |header: &[u8]| Ok(BatchHeader::parse(header)?.size());
+        while let Some(BatchOrLegacyMessage::Batch(batch)) = self.next_sized(size_of)? {
+            if each(&batch).is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// The next batch, or a message of format 0 or 1, whose CRC is not checked yet; `None` at the end.
+    pub(crate) fn next_of_any_format(
+        &mut self,
+    ) -> Result<Option<BatchOrLegacyMessage<'_>>, SegmentScanError> {
+        self.next_sized(|header| Ok(BatchLocation::parse(header, Position::ZERO)?.bytes as usize))
+    }
+
+    fn next_sized(
+        &mut self,
+        size_of: fn(&[u8]) -> Result<usize, BatchError>,
+    ) -> Result<Option<BatchOrLegacyMessage<'_>>, SegmentScanError> {
         let at = self.next;
         if at >= self.end {
             return Ok(None);
         }
         let damaged = |error| SegmentScanError::Damaged(at, error);
-        let left = (self.end - at) as usize;
-        self.have(at, left.min(BATCH_OVERHEAD))?;
-        let header = BatchHeader::parse(self.at(at)).map_err(damaged)?;
-        self.have(at, header.size())?;
-        let batch = BatchView::first_of(self.at(at)).map_err(damaged)?;
-        batch.validate_relaxed().map_err(damaged)?;
-        self.next = at + batch.bytes.len() as u32;
-        let batch = BatchView::first_of(self.at(at)).map_err(damaged)?;
-        Ok(Some((at, batch)))
-    }
-
-    /// The next batch or message of format 0 or 1; `None` at the end.
-    pub(crate) fn next_of_any_format(
-        &mut self,
-    ) -> Result<Option<ScannedBatchOrLegacyMessage<'_>>, SegmentScanError> {
-        let at = self.next;
-        if at < self.end {
-            let left = (self.end - at) as usize;
-            self.have(at, left.min(BATCH_OVERHEAD))?;
-            if let Some(0 | 1) = legacy_record_set::magic_of(self.at(at)) {
-                return Ok(Some(ScannedBatchOrLegacyMessage::Legacy(
-                    self.next_legacy(at)?,
-                )));
-            }
+        self.have(at, BATCH_OVERHEAD.min((self.end - at) as usize))?;
+        let size = size_of(&self.block[(at - self.block_at) as usize..]).map_err(damaged)?;
+        self.have(at, size)?;
+        let bytes = &self.block[(at - self.block_at) as usize..];
+        let entry = BatchOrLegacyMessage::first_of(bytes).map_err(damaged)?;
+        if let BatchOrLegacyMessage::Batch(batch) = entry {
+            batch.validate_relaxed().map_err(damaged)?;
         }
-        Ok(self
-            .next()?
-            .map(|(_, batch)| ScannedBatchOrLegacyMessage::Batch(batch)))
-    }
-
-    fn next_legacy(&mut self, at: Position) -> Result<&[u8], SegmentScanError> {
-        let damaged = |error| SegmentScanError::Damaged(at, error);
-        let found = BatchLocation::parse(self.at(at), at).map_err(damaged)?;
-        let bytes = found.bytes as usize;
-        self.have(at, bytes)?;
-        self.next = at + found.bytes;
-        Ok(&self.at(at)[..bytes])
+        self.next = at + size as u32;
+        Ok(Some(entry))
     }
 
     /// The end of the last valid batch.
     pub(crate) fn position(&self) -> Position {
         self.next
-    }
-
-    fn at(&self, at: Position) -> &[u8] {
-        &self.block[(at - self.block_at) as usize..]
     }
 
     /// Ensures that the block contains `bytes` bytes from `at` on. It is damage if fewer are left.

@@ -567,7 +567,8 @@ fn an_index_repair_during_the_swap_does_not_affect_the_new_segment() {
 
 /// All records of a log in any format: offset, key, value.
 fn of_any_format(log: &Log) -> Vec<(i64, Vec<u8>, Option<Vec<u8>>)> {
-    use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner};
+    use crate::segment::scan::SegmentBatchScanner;
+    use protocol::log_entry::BatchOrLegacyMessage;
     let mut found = Vec::new();
     let mut scratch = Vec::new();
     for segment in log.segments.sealed.iter() {
@@ -575,19 +576,19 @@ fn of_any_format(log: &Log) -> Vec<(i64, Vec<u8>, Option<Vec<u8>>)> {
         let mut scan = SegmentBatchScanner::new(file, protocol::ids::Position::ZERO, segment.end);
         while let Some(next) = scan.next_of_any_format().unwrap() {
             match next {
-                ScannedBatchOrLegacyMessage::Batch(batch) => {
+                BatchOrLegacyMessage::Batch(batch) => {
                     for record in batch.records_in(&mut scratch, 1 << 20).unwrap() {
                         let record = record.unwrap();
                         let value = record.value.map(<[u8]>::to_vec);
                         found.push((record.offset.0, record.key.unwrap().to_vec(), value));
                     }
                 }
-                ScannedBatchOrLegacyMessage::Legacy(message) => {
+                BatchOrLegacyMessage::Message(_) => {
                     let mut each = |record: protocol::legacy_record_set::LegacyRecord<'_>| {
                         let value = record.value.map(<[u8]>::to_vec);
                         found.push((record.offset.0, record.key.unwrap_or(b"-").to_vec(), value));
                     };
-                    protocol::legacy_record_set::read(message, 1 << 20, &mut each).unwrap();
+                    protocol::legacy_record_set::read(next.bytes(), 1 << 20, &mut each).unwrap();
                 }
             }
         }

@@ -11,7 +11,7 @@ use crate::disk::error::invalid_file;
 use crate::index::transactions;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::read::batch_walk::find_blocking;
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
@@ -177,8 +177,9 @@ impl PlannedCopy {
         segment: &SealedSegment,
         log: &File,
     ) -> io::Result<Vec<(LeaderEpoch, Offset)>> {
-        let walk = BatchHeaderWalk::new(Position::ZERO, segment.end);
-        let first = find_blocking(log, walk, |it| it.last_offset >= self.log_start)?;
+        let first = find_blocking(log, Position::ZERO..segment.end, |it| {
+            it.last_offset >= self.log_start
+        })?;
         if self
             .epochs
             .epoch_of(first.map_or(self.end, |it| it.last_offset))

@@ -4,7 +4,7 @@
 use crate::directory::checkpoint::EpochStart;
 use crate::disk::error::if_valid;
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::read::batch_walk::find_blocking;
 use protocol::ids::{LeaderEpoch, Offset, Position};
 use std::io;
 
@@ -67,7 +67,7 @@ impl Log {
                 Some(segment) => (segment.file_blocking()?, segment.end),
                 None => (active.file.shared().clone(), active.file.end()),
             };
-            let last = find_blocking(file, BatchHeaderWalk::new(Position::ZERO, end), |batch| {
+            let last = find_blocking(file, Position::ZERO..end, |batch| {
                 let Some(header) = batch.header else {
                     found.clear();
                     return true;

@@ -9,12 +9,12 @@ use crate::disk::error::{if_found, if_valid};
 use crate::journal::Durability;
 use crate::journal::format::Entry;
 use crate::open::leftover_files::segments;
-use crate::open::recover_one_segment::has_legacy_crc;
 use crate::segment::file_name::{self, SegmentFileKind};
-use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, SegmentScanError};
+use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use crate::verify::log_dir::is_same_topic;
 use crate::{SliceBatch, disk};
 use protocol::ids::{Offset, Position};
+use protocol::log_entry::BatchOrLegacyMessage;
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -206,17 +206,14 @@ fn intact_end(file: &File, base: Offset) -> io::Result<(Position, Offset)> {
     let mut scan = SegmentBatchScanner::new(file, Position::ZERO, Position(length));
     let mut end = (Position::ZERO, base);
     loop {
-        let bytes = match scan.next_of_any_format() {
-            Ok(Some(ScannedBatchOrLegacyMessage::Batch(batch))) => batch.bytes,
-            Ok(Some(ScannedBatchOrLegacyMessage::Legacy(message))) if has_legacy_crc(message) => {
-                message
+        let next = match scan.next_of_any_format() {
+            Ok(Some(BatchOrLegacyMessage::Message(it))) if it.check_crc().is_err() => {
+                return Ok(end);
             }
+            Ok(Some(entry)) => entry.header().next_offset(),
             Err(SegmentScanError::Io(error)) => return Err(error),
-            Ok(_) | Err(SegmentScanError::Damaged(..)) => return Ok(end),
+            Ok(None) | Err(SegmentScanError::Damaged(..)) => return Ok(end),
         };
-        let Some(batch) = SliceBatch::all(bytes).next() else {
-            return Ok(end);
-        };
-        end = (scan.position(), batch.last_offset.next());
+        end = (scan.position(), next);
     }
 }
