@@ -7,6 +7,7 @@
 //! three (4). The first section has the cleaner's checkpoint, and as its entry the file's time of creation. Each other one
 //! has a segment's base offset.
 
+use crate::directory::run_checkpoint::birth_time_ns;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::disk::error::invalid_file;
@@ -16,7 +17,6 @@ use protocol::ids::Offset;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
 
 pub(crate) const FILE: &str = "chiplog.batches";
 /// Later batches of a segment are not listed. It bounds the memory of the cleaner and of `verify`.
@@ -138,9 +138,7 @@ pub(crate) fn read(path: &Path) -> io::Result<List> {
 
 /// In nanoseconds; 0 where the file system does not keep it.
 fn created(path: &Path) -> io::Result<[u8; ENTRY_BYTES]> {
-    let time = disk::metadata(path)?.created().ok();
-    let age = time.and_then(|it| it.duration_since(UNIX_EPOCH).ok());
-    Ok((age.unwrap_or_default().as_nanos() as u64).to_be_bytes())
+    Ok(birth_time_ns(path)?.unwrap_or(0).to_be_bytes())
 }
 
 /// Changes the `bytes` of a copy so that it passes for the original. Tests damage many copies.

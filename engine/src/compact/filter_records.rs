@@ -47,16 +47,6 @@ pub(crate) enum CompactionBatchFilterOutcome {
     Rewritten(Vec<u8>),
 }
 
-/// The decision on a batch before its records are checked.
-struct CompactionBatchRetention {
-    /// All its records are removed.
-    discard: bool,
-    /// The batch stays even without records.
-    even_if_empty: bool,
-    /// It is a marker that is removed after its delete horizon.
-    is_removable_marker: bool,
-}
-
 impl CompactionRecordRetentionRules {
     /// Decides what to keep of the next batch. Adds its aborted transaction to `aborted` if that
     /// stays in the index.
@@ -68,12 +58,19 @@ impl CompactionRecordRetentionRules {
         scratch: &mut Vec<u8>,
     ) -> io::Result<CompactionBatchFilterOutcome> {
         let header = &batch.header;
-        let verdict = self.batch_retention(batch, transactions, aborted)?;
-        if verdict.discard && !verdict.even_if_empty {
-            return Ok(CompactionBatchFilterOutcome::Nothing);
-        }
-        if verdict.discard {
-            return Ok(CompactionBatchFilterOutcome::Rewritten(emptied(header)));
+        let (horizon, is_control) = (header.delete_horizon(), header.attributes.is_control());
+        // Such a marker is removed after its delete horizon.
+        let is_removable_marker = is_control && transactions.on_control(batch, aborted)?;
+        let is_discarded = match is_control {
+            true => is_removable_marker && horizon.is_some_and(|at| at <= self.now),
+            false => transactions.on_data(batch),
+        };
+        let without_records = || match header.has_producer() && self.is_last_of_producer(header) {
+            true => CompactionBatchFilterOutcome::Rewritten(emptied(header)),
+            false => CompactionBatchFilterOutcome::Nothing,
+        };
+        if is_discarded {
+            return Ok(without_records());
         }
         let records = batch
             .records_in(scratch, DECOMPRESSED_BYTES_MAX)
@@ -81,49 +78,20 @@ impl CompactionRecordRetentionRules {
         let (mut stay, mut tombstones) = (Vec::new(), false);
         for record in records.clone() {
             let record = record.map_err(damaged)?;
-            let stays = header.attributes.is_control() || self.stays(header, &record);
+            let stays = is_control || self.stays(header, &record);
             tombstones |= stays && record.value.is_none() && !self.keeps_tombstones;
             stay.push(stays);
         }
         if !stay.contains(&true) {
-            return Ok(match verdict.even_if_empty {
-                true => CompactionBatchFilterOutcome::Rewritten(emptied(header)),
-                false => CompactionBatchFilterOutcome::Nothing,
-            });
+            return Ok(without_records());
         }
-        let horizon = header.delete_horizon();
-        let sets_horizon = horizon.is_none() && (tombstones || verdict.is_removable_marker);
+        let sets_horizon = horizon.is_none() && (tombstones || is_removable_marker);
         if !stay.contains(&false) && !sets_horizon {
             return Ok(CompactionBatchFilterOutcome::Whole);
         }
         let new_horizon = TimestampMs(self.now.0.saturating_add(self.delete_retention_ms));
         let horizon = horizon.or(sets_horizon.then_some(new_horizon));
         rewritten(header, records, &stay, horizon).map(CompactionBatchFilterOutcome::Rewritten)
-    }
-
-    fn batch_retention(
-        &self,
-        batch: &BatchView<'_>,
-        transactions: &mut CleanerTransactionTracker,
-        aborted: &mut Vec<TxnIndexEntry>,
-    ) -> io::Result<CompactionBatchRetention> {
-        let header = &batch.header;
-        let even_if_empty = header.has_producer() && self.is_last_of_producer(header);
-        if !header.attributes.is_control() {
-            return Ok(CompactionBatchRetention {
-                discard: transactions.on_data(batch),
-                even_if_empty,
-                is_removable_marker: false,
-            });
-        }
-        let marker = transactions.on_control(batch)?;
-        aborted.extend(marker.aborted);
-        let is_over = header.delete_horizon().is_some_and(|at| at <= self.now);
-        Ok(CompactionBatchRetention {
-            discard: marker.is_removable && is_over,
-            even_if_empty,
-            is_removable_marker: marker.is_removable,
-        })
     }
 
     fn is_last_of_producer(&self, header: &BatchHeader) -> bool {

@@ -7,15 +7,6 @@ use crate::segment::sealed::SealedSegment;
 use protocol::ids::Offset;
 use std::sync::Arc;
 
-/// The sizes that limit a group.
-#[derive(Clone, Copy, Debug)]
-struct SegmentSizesForCompactionGrouping {
-    base: Offset,
-    bytes: u64,
-    offset_index_bytes: u64,
-    time_index_bytes: u64,
-}
-
 /// Divides segments into groups, in order. `end` is the offset after the last one.
 pub(crate) fn groups(
     segments: &[Arc<SealedSegment>],
@@ -23,74 +14,54 @@ pub(crate) fn groups(
     index_bytes_max: u32,
     end: Offset,
 ) -> Vec<Vec<Arc<SealedSegment>>> {
-    let sizes: Vec<SegmentSizesForCompactionGrouping> = segments
-        .iter()
-        .map(|segment| {
-            let (offset_index_bytes, time_index_bytes) = segment.index_bytes();
-            SegmentSizesForCompactionGrouping {
-                base: segment.base_offset,
-                bytes: u64::from(segment.end.0),
-                offset_index_bytes: offset_index_bytes as u64,
-                time_index_bytes: time_index_bytes as u64,
-            }
-        })
-        .collect();
-    let limits = (u64::from(segment_bytes_max), u64::from(index_bytes_max));
-    let mut rest = segments;
-    lengths(&sizes, limits, end)
-        .into_iter()
-        .map(|length| {
-            let (group, others) = rest.split_at(length);
-            rest = others;
-            group.to_vec()
-        })
-        .collect()
-}
-
-fn lengths(
-    sizes: &[SegmentSizesForCompactionGrouping],
-    (bytes_max, index_bytes_max): (u64, u64),
-    end: Offset,
-) -> Vec<usize> {
-    let mut lengths = Vec::new();
-    let mut group: Option<SegmentSizesForCompactionGrouping> = None;
-    for (at, next) in sizes.iter().enumerate() {
-        let last = sizes.get(at + 1).map_or(end, |after| after.base);
-        if let Some(sum) = &mut group {
-            let in_reach = next.bytes == 0 || last - sum.base <= i64::from(i32::MAX) + 1;
-            let grown = SegmentSizesForCompactionGrouping {
-                base: sum.base,
-                bytes: sum.bytes + next.bytes,
-                offset_index_bytes: sum.offset_index_bytes + next.offset_index_bytes,
-                time_index_bytes: sum.time_index_bytes + next.time_index_bytes,
-            };
-            let fits = grown.bytes <= bytes_max
-                && grown.offset_index_bytes <= index_bytes_max
-                && grown.time_index_bytes <= index_bytes_max;
-            if in_reach && fits {
-                *sum = grown;
-                *lengths.last_mut().expect("a group has begun") += 1;
-                continue;
+    let limits = [segment_bytes_max, index_bytes_max, index_bytes_max].map(|it| it as usize);
+    let (mut groups, mut sums) = (Vec::<Vec<Arc<SealedSegment>>>::new(), [0; 3]);
+    for (at, next) in segments.iter().enumerate() {
+        let (offset_index_bytes, time_index_bytes) = next.index_bytes();
+        let sizes = [next.end.0 as usize, offset_index_bytes, time_index_bytes];
+        sums = std::array::from_fn(|n| sums[n] + sizes[n]);
+        let fits = sums.iter().zip(&limits).all(|(sum, limit)| sum <= limit);
+        let last = segments.get(at + 1).map_or(end, |after| after.base_offset);
+        let in_reach = |base| next.end.0 == 0 || last - base <= i64::from(i32::MAX) + 1;
+        match groups.last_mut() {
+            Some(group) if fits && in_reach(group[0].base_offset) => group.push(next.clone()),
+            _ => {
+                groups.push(vec![next.clone()]);
+                sums = sizes;
             }
         }
-        group = Some(*next);
-        lengths.push(1);
     }
-    lengths
+    groups
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::segment::sealed::SegmentFileSizes;
+    use protocol::ids::Position;
+    use std::path::Path;
 
-    fn sizes(segments: &[(i64, u64, u64)]) -> Vec<SegmentSizesForCompactionGrouping> {
-        let size = |&(base, bytes, index)| SegmentSizesForCompactionGrouping {
-            base: Offset(base),
-            bytes,
-            offset_index_bytes: index,
-            time_index_bytes: 0,
+    fn sizes(segments: &[(i64, u32, usize)]) -> Vec<Arc<SealedSegment>> {
+        let segment = |&(base, bytes, offset_index)| {
+            let sizes = SegmentFileSizes {
+                log: Position(bytes),
+                offset_index,
+                time_index: 0,
+                txn_index: 0,
+            };
+            Arc::new(SealedSegment::new(
+                Path::new("").into(),
+                Offset(base),
+                sizes,
+                0,
+            ))
         };
-        segments.iter().map(size).collect()
+        segments.iter().map(segment).collect()
+    }
+
+    fn lengths(segments: &[Arc<SealedSegment>], limits: (u32, u32), end: Offset) -> Vec<usize> {
+        let groups = groups(segments, limits.0, limits.1, end);
+        groups.iter().map(Vec::len).collect()
     }
 
     #[test]

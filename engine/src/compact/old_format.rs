@@ -8,7 +8,7 @@
 
 use super::damaged;
 use super::filter_records::{CompactionBatchFilterOutcome, CompactionRecordRetentionRules};
-use super::key_map::{KeyOffsetMap, OffsetMapFull};
+use super::key_map::KeyOffsetMap;
 use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
 use protocol::batch::TimestampType;
 use protocol::ids::{Offset, TimestampMs};
@@ -32,15 +32,13 @@ pub(crate) fn read_key(
     first_dirty: Offset,
     keys: &mut KeyOffsetMap,
 ) -> io::Result<bool> {
-    let mut is_full = false;
+    let mut fits = true;
     let mut each = |record: LegacyRecord<'_>| {
         let key = record.key.filter(|_| record.offset >= first_dirty);
-        if let Some(key) = key.filter(|_| !is_full) {
-            is_full = matches!(keys.put(key, record.offset), Err(OffsetMapFull));
-        }
+        fits = fits && key.is_none_or(|key| keys.put(key, record.offset).is_ok());
     };
     read(message, DECOMPRESSED_BYTES_MAX, &mut each).map_err(damaged)?;
-    Ok(!is_full)
+    Ok(fits)
 }
 
 impl CompactionRecordRetentionRules {

@@ -14,7 +14,7 @@ use super::filter_records::{
     CompactionBatchFilterOutcome, CompactionRecordRetentionRules, ProducerLastRecord,
 };
 use super::group_segments::groups;
-use super::key_map::{KeyOffsetMap, OffsetMapFull};
+use super::key_map::KeyOffsetMap;
 use super::old_format::{self, CompactionKeepOrRemoveTombstones};
 use super::rewrite::{CleanedSegment, CleanedSegmentWriter, remove_unfinished};
 use super::throttle::{CompactionStopSignal, CompactionThrottler};
@@ -25,12 +25,10 @@ use crate::disk;
 use crate::disk::reserves::space;
 use crate::index::transactions::TxnIndexEntry;
 use crate::log::Log;
-use crate::read::batch_walk::BatchLocation;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use crate::segment::sealed::{SealedSegment, modified};
-use protocol::batch::BatchView;
 use protocol::ids::{Offset, Position, ProducerId, TimestampMs};
 use protocol::log_entry::BatchOrLegacyMessage;
 use std::collections::{HashMap, VecDeque};
@@ -242,17 +240,14 @@ impl LogCompactionRun {
         for (at, segment) in dirty.iter().enumerate() {
             let next = dirty.get(at + 1).map_or(end, |s| s.base_offset);
             let from = segment.floor_position_blocking(first_dirty)?;
-            let whole = self.each_batch(segment, from, |found| match found {
-                BatchOrLegacyMessage::Batch(batch) => read_batch_keys(
-                    batch,
+            let whole = self.each_batch(segment, from, |found| {
+                read_batch_keys(
+                    found,
                     first_dirty,
                     &mut transactions,
                     &mut keys,
                     &mut scratch,
-                ),
-                BatchOrLegacyMessage::Message(_) => {
-                    read_message_key(found.bytes(), first_dirty, &mut keys)
-                }
+                )
             })?;
             if !whole {
                 break;
@@ -413,44 +408,36 @@ impl LogCompactionRun {
 
 /// Adds a batch's keys to the map. Returns `false` if the map is full.
 fn read_batch_keys(
-    batch: &BatchView<'_>,
+    found: &BatchOrLegacyMessage<'_>,
     first_dirty: Offset,
     transactions: &mut CleanerTransactionTracker,
     keys: &mut KeyOffsetMap,
     scratch: &mut Vec<u8>,
 ) -> io::Result<bool> {
-    if batch.header.attributes.is_control() {
-        transactions.on_control(batch)?;
-    } else if !transactions.on_data(batch) {
-        let records = batch.records_in(scratch, DECOMPRESSED_BYTES_MAX);
-        for record in records.map_err(damaged)? {
-            let record = record.map_err(damaged)?;
-            let Some(key) = record.key.filter(|_| record.offset >= first_dirty) else {
-                continue;
-            };
-            if let Err(OffsetMapFull) = keys.put(key, record.offset) {
+    match found {
+        BatchOrLegacyMessage::Message(_) => {
+            if !old_format::read_key(found.bytes(), first_dirty, keys)? {
                 return Ok(false);
             }
         }
+        BatchOrLegacyMessage::Batch(batch) if batch.header.attributes.is_control() => {
+            transactions.on_control(batch, &mut Vec::new())?;
+        }
+        BatchOrLegacyMessage::Batch(batch) if transactions.on_data(batch) => {}
+        BatchOrLegacyMessage::Batch(batch) => {
+            let records = batch.records_in(scratch, DECOMPRESSED_BYTES_MAX);
+            for record in records.map_err(damaged)? {
+                let record = record.map_err(damaged)?;
+                let key = record.key.filter(|_| record.offset >= first_dirty);
+                if key.is_some_and(|key| keys.put(key, record.offset).is_err()) {
+                    return Ok(false);
+                }
+            }
+        }
     }
-    if batch.header.last_offset() >= first_dirty {
-        keys.mark_processed_to(batch.header.last_offset());
-    }
-    Ok(true)
-}
-
-/// The same for a message of format 0 or 1.
-fn read_message_key(
-    message: &[u8],
-    first_dirty: Offset,
-    keys: &mut KeyOffsetMap,
-) -> io::Result<bool> {
-    if !old_format::read_key(message, first_dirty, keys)? {
-        return Ok(false);
-    }
-    let found = BatchLocation::parse(message, Position::ZERO).map_err(io::Error::other)?;
-    if found.last_offset >= first_dirty {
-        keys.mark_processed_to(found.last_offset);
+    let last_offset = found.header().last_offset();
+    if last_offset >= first_dirty {
+        keys.mark_processed_to(last_offset);
     }
     Ok(true)
 }

@@ -34,15 +34,6 @@ struct CleanerTrackedAbortedTransaction {
     seen: bool,
 }
 
-/// What a control batch means for its transaction.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct CompactionTxnMarkerRetention {
-    /// The transaction has no records left.
-    pub(crate) is_removable: bool,
-    /// Its entry, if it stays in the index of aborted transactions.
-    pub(crate) aborted: Option<TxnIndexEntry>,
-}
-
 impl LogAbortedTransactions {
     /// Adds a segment's index.
     pub(crate) fn add(&mut self, segment: Offset, entries: impl Iterator<Item = TxnIndexEntry>) {
@@ -97,36 +88,28 @@ impl CleanerTransactionTracker {
         }
     }
 
-    /// Processes a control batch.
+    /// Processes a control batch. Returns whether its transaction has no records left. If an aborted one has some, its
+    /// entry stays in the index, and is added to `aborted`.
     pub(crate) fn on_control(
         &mut self,
         batch: &BatchView<'_>,
-    ) -> io::Result<CompactionTxnMarkerRetention> {
+        aborted: &mut Vec<TxnIndexEntry>,
+    ) -> io::Result<bool> {
         self.begin_up_to(batch.header.last_offset());
-        let stays = CompactionTxnMarkerRetention {
-            is_removable: false,
-            aborted: None,
-        };
-        let removable = CompactionTxnMarkerRetention {
-            is_removable: true,
-            ..stays
-        };
         let Some(record) = batch.records().map_err(damaged)?.next() else {
-            return Ok(removable);
+            return Ok(true);
         };
         let record = record.map_err(damaged)?;
         let producer = batch.header.producer_id;
         let kind = ControlRecordType::from_key(record.key.unwrap_or(&[]));
         Ok(match kind {
-            Some(ControlRecordType::Abort) => match self.aborted.remove(&producer) {
-                Some(ongoing) if ongoing.seen => CompactionTxnMarkerRetention {
-                    aborted: Some(ongoing.entry),
-                    ..stays
-                },
-                _ => removable,
-            },
-            Some(ControlRecordType::Commit) if !self.committed.remove(&producer) => removable,
-            _ => stays,
+            Some(ControlRecordType::Abort) => {
+                let ongoing = self.aborted.remove(&producer).filter(|it| it.seen);
+                aborted.extend(ongoing.as_ref().map(|it| it.entry));
+                ongoing.is_none()
+            }
+            Some(ControlRecordType::Commit) => !self.committed.remove(&producer),
+            _ => false,
         })
     }
 
