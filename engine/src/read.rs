@@ -30,7 +30,6 @@ use crate::read::batch_walk::BatchLocation;
 use crate::read::cursors::Cursors;
 use crate::read::log_slice::LogSlice;
 use crate::read::search::{BatchSearchResult, find, find_from};
-use crate::segment::active::SegmentSearchStart;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::OffsetIndex;
 use crate::segment::sealed::SealedSegment;
@@ -127,9 +126,10 @@ struct ActiveSegmentReadView {
     offset_index: PathBuf,
     index_in_file: Arc<MappedIndex>,
     index_damaged: Arc<AtomicBool>,
-    start: SegmentSearchStart,
+    /// See [`ActiveSegment::start_of`](crate::segment::active::ActiveSegment::start_of).
+    start: Option<IndexedPositionWithOffsetBounds>,
     /// Where to start looking for the upper bound.
-    bound: SegmentSearchStart,
+    bound: Option<IndexedPositionWithOffsetBounds>,
     /// A batch begins here, at most `bytes_max` after `start`.
     boundary: Option<Position>,
 }
@@ -257,10 +257,7 @@ impl Log {
     fn plan_read(&self, from: LogReadRange) -> PendingLogRead {
         let active = &self.segments.active;
         let start = active.start_of(from.offset);
-        let boundary = match start {
-            SegmentSearchStart::At(floor) => active.boundary_before(from.reach(floor.position)),
-            SegmentSearchStart::InFile => None,
-        };
+        let boundary = start.and_then(|it| active.boundary_before(from.reach(it.position)));
         PendingLogRead {
             from,
             log_end: self.log_end,
@@ -396,7 +393,7 @@ impl PendingLogRead {
             None if offset == self.from.offset => &self.active.start,
             None => &self.active.bound,
         };
-        if let SegmentSearchStart::At(floor) = start {
+        if let Some(floor) = start {
             return Ok(*floor);
         }
         let index = &self.active.index_in_file;

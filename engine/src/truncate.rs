@@ -11,8 +11,8 @@ use crate::directory::checkpoint::{EpochStart, EpochsToStore};
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::entry::{
-    IndexEntry, IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, count_while,
-    floor, relative, relative_to_search,
+    IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, entries_while, floor,
+    relative, relative_to_search,
 };
 use crate::index::repair::SegmentReaderForIndexValidation;
 use crate::index::transactions;
@@ -20,7 +20,7 @@ use crate::log::Log;
 use crate::open::active_segment::open_active;
 use crate::producers::load::ProducerStateRebuildParams;
 use crate::read::batch_walk::{BatchLocation, find_blocking};
-use crate::segment::active::{ActiveSegment, SegmentSearchStart};
+use crate::segment::active::ActiveSegment;
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::{file_name, removal};
@@ -228,11 +228,9 @@ impl Log {
         let end = first_gone.map_or(end, |batch| batch.position);
         disk::set_length(&log, u64::from(end.0))?;
         disk::sync_data(&log)?;
-        let kept = count_while::<OffsetIndexEntry>(&offsets, |e| e.relative_offset < bound);
-        let offsets = &offsets[..kept * OffsetIndexEntry::BYTES];
+        let offsets = entries_while::<OffsetIndexEntry>(&offsets, |e| e.relative_offset < bound);
         atomic_file::replace_derived(&path(SegmentFileKind::OffsetIndex), offsets)?;
-        let kept = count_while::<TimeIndexEntry>(&times, |e| e.relative_offset < bound);
-        let times = &times[..kept * TimeIndexEntry::BYTES];
+        let times = entries_while::<TimeIndexEntry>(&times, |e| e.relative_offset < bound);
         atomic_file::replace_derived(&path(SegmentFileKind::TimeIndex), times)?;
         transactions::truncate(&path(SegmentFileKind::TxnIndex), target).map(drop)
     }
@@ -324,10 +322,8 @@ impl Log {
 /// Updates the largest timestamp from the batches after the last time index entry.
 fn add_later_timestamps(active: &mut ActiveSegment) -> io::Result<()> {
     let (_, indexed) = active.rule.max_timestamp();
-    let start = match active.start_of(indexed) {
-        SegmentSearchStart::At(floor) => floor.position,
-        SegmentSearchStart::InFile => Position::ZERO,
-    };
+    let floor = active.start_of(indexed);
+    let start = floor.map_or(Position::ZERO, |it| it.position);
     let (rule, base) = (&mut active.rule, active.base_offset);
     find_blocking(active.file.shared(), start..active.file.end(), |batch| {
         if relative(batch.last_offset, base).is_some() {

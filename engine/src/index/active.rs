@@ -26,17 +26,6 @@ pub(crate) struct PendingIndexEntries {
     pub(crate) bytes: Vec<u8>,
 }
 
-/// The result of a look-up in memory.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum ActiveSegmentIndexLookupResult<E> {
-    /// The entry, and the one before it if that is in memory.
-    Entry(E, Option<E>),
-    /// Every entry is greater than the target.
-    None,
-    /// The entry is in the part that is only in the file.
-    InFile,
-}
-
 /// An index of the active segment, with its newest entries in memory.
 #[derive(Debug)]
 pub(crate) struct ActiveSegmentIndex<E> {
@@ -155,16 +144,11 @@ impl<E: IndexEntry> ActiveSegmentIndex<E> {
         self.tail_from * E::BYTES
     }
 
-    /// The last entry that satisfies `below`. Entries must be partitioned by `below`.
-    pub(crate) fn floor(&self, below: impl Fn(&E) -> bool) -> ActiveSegmentIndexLookupResult<E> {
-        match self.tail.partition_point(below) {
-            0 if self.tail_from > 0 => ActiveSegmentIndexLookupResult::InFile,
-            0 => ActiveSegmentIndexLookupResult::None,
-            after => {
-                let before = after.checked_sub(2).map(|before| self.tail[before]);
-                ActiveSegmentIndexLookupResult::Entry(self.tail[after - 1], before)
-            }
-        }
+    /// The entries in memory that satisfy `below`; `None` if the last such entry may be only in the file. Entries must be
+    /// partitioned by `below`.
+    pub(crate) fn entries_while(&self, below: impl Fn(&E) -> bool) -> Option<&[E]> {
+        let count = self.tail.partition_point(below);
+        (count > 0 || self.tail_from == 0).then(|| &self.tail[..count])
     }
 }
 
@@ -214,18 +198,16 @@ mod tests {
                 prop_assert_eq!(index.len(), count as usize);
                 prop_assert_eq!(index.last(), Some(entry(count)));
                 let expected = (1..=count).rev().map(entry).find(|e| e.relative_offset <= target);
-                match index.floor(|e| e.relative_offset <= target) {
-                    ActiveSegmentIndexLookupResult::InFile => {
+                match index.entries_while(|e| e.relative_offset <= target) {
+                    None => {
                         let in_file = &file[..index.bytes_only_in_file()];
                         let position = crate::index::entry::floor_position(in_file, target);
                         prop_assert_eq!(position, expected.map_or(Position(0), |e| e.position));
                     }
-                    ActiveSegmentIndexLookupResult::Entry(found, before) => {
-                        prop_assert_eq!(Some(found), expected);
-                        let before_it = before.is_none_or(|before| found.may_follow(&before));
-                        prop_assert!(before_it);
+                    Some(found) => {
+                        prop_assert_eq!(found.last().copied(), expected);
+                        prop_assert!(found.is_sorted_by(|before, it| it.may_follow(before)));
                     }
-                    ActiveSegmentIndexLookupResult::None => prop_assert_eq!(None, expected),
                 }
             }
             apply(&mut file, &index.pending());

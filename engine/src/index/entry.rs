@@ -130,6 +130,16 @@ pub(crate) fn count_while<E: IndexEntry>(entries: &[u8], below: impl Fn(&E) -> b
     low
 }
 
+/// The leading entries that satisfy `below`. Entries must be partitioned by `below`.
+pub(crate) fn entries_while<E: IndexEntry>(entries: &[u8], below: impl Fn(&E) -> bool) -> &[u8] {
+    &entries[..count_while(entries, below) * E::BYTES]
+}
+
+/// The last entry; `None` if there is none.
+pub(crate) fn last<E: IndexEntry>(entries: &[u8]) -> Option<E> {
+    Some(nth(entries, (entries.len() / E::BYTES).checked_sub(1)?))
+}
+
 /// The entry with an index.
 pub(crate) fn nth<E: IndexEntry>(entries: &[u8], at: usize) -> E {
     E::decode(&entries[at * E::BYTES..(at + 1) * E::BYTES])

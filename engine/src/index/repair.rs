@@ -11,8 +11,8 @@
 use crate::disk;
 use crate::disk::error::if_valid;
 use crate::index::entry::{
-    IndexEntry, IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, is_valid,
-    relative,
+    IndexEntry, IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, floor_time,
+    is_valid, last, relative,
 };
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndexEntries;
@@ -183,18 +183,14 @@ impl SealedSegment {
         self: &Arc<Self>,
         target: TimestampMs,
     ) -> io::Result<Option<Offset>> {
-        let entry =
-            self.checked_time_blocking(|times| crate::index::entry::floor_time(times, target))?;
+        let entry = self.checked_time_blocking(|times| floor_time(times, target))?;
         Ok(entry.map(|e| self.base_offset + i64::from(e.relative_offset)))
     }
 
     /// The largest timestamp of the segment's records, from the last time entry; none if the index
     /// is empty.
     pub(crate) fn max_timestamp_blocking(self: &Arc<Self>) -> io::Result<TimestampMs> {
-        let last = self.checked_time_blocking(|times| {
-            let last = times.len().checked_sub(TimeIndexEntry::BYTES)?;
-            Some(TimeIndexEntry::decode(&times[last..]))
-        })?;
+        let last = self.checked_time_blocking(last)?;
         Ok(last.map_or(TimestampMs::NONE, |last| last.timestamp))
     }
 
@@ -221,7 +217,7 @@ impl SealedSegment {
 
     /// Logs the damage and rebuilds both indexes. Returns false if that is impossible.
     fn repair_blocking(self: &Arc<Self>, kind: SegmentFileKind, what: &str) -> io::Result<bool> {
-        if self.is_beyond_repair() {
+        if self.is_beyond_repair.load(Ordering::Relaxed) {
             return Ok(false);
         }
         let index = self.path(kind);
@@ -230,7 +226,7 @@ impl SealedSegment {
             Ok(_) => Ok(true),
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 tracing::warn!(%error, "cannot rebuild an index: its segment is damaged; reading without it");
-                self.set_beyond_repair();
+                self.is_beyond_repair.store(true, Ordering::Relaxed);
                 Ok(false)
             }
             Err(error) => Err(error),

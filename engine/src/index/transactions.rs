@@ -9,7 +9,7 @@
 use crate::disk;
 use crate::disk::error::if_found;
 use crate::log::Log;
-use crate::producers::table::{CompletedTransaction, ProducerStateTable};
+use crate::producers::table::ProducerStateTable;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::TxnIndex;
 use crate::segment::sealed::SealedSegment;
@@ -137,14 +137,10 @@ pub(crate) fn collect(
 impl TxnIndexEntry {
     /// The complete entries of a file.
     pub(crate) fn decode_all(content: &[u8]) -> impl Iterator<Item = Self> {
-        content
-            .as_chunks::<ENTRY_BYTES>()
-            .0
-            .iter()
-            .map(|it| Self::decode(it))
+        content.as_chunks().0.iter().map(Self::decode)
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Self {
+    fn decode(bytes: &[u8; ENTRY_BYTES]) -> Self {
         let i64_at = |at: usize| i64::from_be_bytes(bytes[at..at + 8].try_into().expect("8 bytes"));
         Self {
             aborted: AbortedTransaction {
@@ -170,27 +166,20 @@ impl TxnIndexEntry {
     }
 }
 
-/// Encodes an entry if the transaction was aborted.
-pub(crate) fn encode(ended: &CompletedTransaction, stable: Offset, out: &mut Vec<u8>) {
-    if !ended.aborted {
-        return;
-    }
-    let entry = TxnIndexEntry {
-        aborted: AbortedTransaction {
-            producer_id: ended.producer,
-            first_offset: ended.first_offset,
-        },
-        last_offset: ended.last_offset,
-        last_stable_offset: stable,
-    };
-    entry.encode(out);
-}
-
-/// Encodes entries for the staged transaction markers.
+/// Encodes entries for the staged markers that abort a transaction.
 pub(crate) fn encode_staged(producers: &ProducerStateTable) -> Vec<u8> {
     let mut entries = Vec::new();
-    for ended in producers.staged_completions() {
-        encode(ended, producers.last_stable_after(ended), &mut entries);
+    let staged = producers.staged_completions().iter();
+    for ended in staged.filter(|it| it.aborted) {
+        let entry = TxnIndexEntry {
+            aborted: AbortedTransaction {
+                producer_id: ended.producer,
+                first_offset: ended.first_offset,
+            },
+            last_offset: ended.last_offset,
+            last_stable_offset: producers.last_stable_after(ended),
+        };
+        entry.encode(&mut entries);
     }
     entries
 }
@@ -220,7 +209,7 @@ pub(crate) fn is_valid(content: &[u8], base_offset: Offset) -> bool {
 /// marker.
 pub(crate) fn is_ordered(content: &[u8], base_offset: Offset) -> bool {
     let mut least = base_offset;
-    let mut is_next = |bytes: &[u8]| {
+    let is_next = |bytes: &[u8; ENTRY_BYTES]| {
         let entry = TxnIndexEntry::decode(bytes);
         let aborted = entry.aborted;
         let sound = bytes.starts_with(&VERSION.to_be_bytes())
@@ -233,7 +222,7 @@ pub(crate) fn is_ordered(content: &[u8], base_offset: Offset) -> bool {
         sound
     };
     let (entries, rest) = content.as_chunks::<ENTRY_BYTES>();
-    rest.is_empty() && entries.iter().all(|it| is_next(it))
+    rest.is_empty() && entries.iter().all(is_next)
 }
 
 /// Removes the transactions that ended at or after `target`, and returns the new length.

@@ -8,10 +8,7 @@ use crate::index::entry::{OffsetIndexEntry, floor_position};
 use crate::index::indexing_rule::SegmentIndexer;
 use crate::index::mapped::MappedIndex;
 use crate::index::repair::SegmentReaderForIndexValidation;
-use crate::producers::recent::RecentProducerStates;
-use crate::read::recent_batches::RecentBatches;
-use crate::read::tail::Tail;
-use crate::segment::active::{ActiveSegment, SegmentRollAgeState, SegmentSearchStart};
+use crate::segment::active::ActiveSegment;
 use crate::segment::active_file::ActiveFile;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind;
@@ -33,13 +30,11 @@ pub(super) fn last_time_entry_matches(
     };
     let offset = active.base_offset + i64::from(last.relative_offset);
     let start = match active.start_of(offset) {
-        SegmentSearchStart::At(floor) => floor.position,
-        SegmentSearchStart::InFile => {
-            match active.index_in_file.map::<OffsetIndexEntry>(offset_index)? {
-                Some(entries) => entries.read(|e| floor_position(e, last.relative_offset))?,
-                None => return Ok(false),
-            }
-        }
+        Some(floor) => floor.position,
+        None => match active.index_in_file.map::<OffsetIndexEntry>(offset_index)? {
+            Some(entries) => entries.read(|e| floor_position(e, last.relative_offset))?,
+            None => return Ok(false),
+        },
     };
     let batches = SegmentReaderForIndexValidation {
         file: active.file.shared(),
@@ -81,27 +76,19 @@ pub(crate) fn open_active(
     let txn_index_bytes = if_found(disk::metadata(&txn_index))?.map_or(0, |it| it.len() as usize);
     let first = first_timestamp(&file, Position(length))?;
     let rule = SegmentIndexer::new(base, config.index_interval_bytes).resume(time_index.last());
-    let active = ActiveSegment {
-        base_offset: base,
-        file: ActiveFile::new(File::from_std(file), Position(length)),
+    let (file, end) = (File::from_std(file), Position(length));
+    let mut active = ActiveSegment {
+        file: ActiveFile::new(file.clone(), end),
         index_in_file: Arc::new(MappedIndex::new(offset_index.bytes_only_in_file())),
-        index_damaged: Arc::default(),
-        record_times: Arc::default(),
         offset_index,
         time_index,
         rule,
-        age: SegmentRollAgeState {
-            first_timestamp: first,
-            ..SegmentRollAgeState::new(now, config)
-        },
         txn_index_bytes,
-        tail: Tail::default(),
-        producer_states: RecentProducerStates::new(config),
-        recent: RecentBatches::default(),
+        ..ActiveSegment::new(base, file.clone(), now, config)
     };
+    active.age.first_timestamp = first;
     let tail = newest.map_or(Position::ZERO, |entry| entry.position);
-    let file = &active.file;
-    (active.record_times).add_stored(|| Ok(file.shared().clone()), tail..file.end());
+    active.record_times.add_stored(|| Ok(file), tail..end);
     let next = last.map_or(base, |batch| batch.last_offset.next());
     Ok(Some((active, next)))
 }

@@ -5,7 +5,6 @@
 use crate::disk::error::path_of;
 use crate::log::Log;
 use crate::read::batch_walk::find_blocking;
-use crate::segment::active::SegmentSearchStart;
 use crate::segment::scan::SegmentBatchScanner;
 use protocol::batch::BatchView;
 use protocol::ids::{Offset, Position};
@@ -32,10 +31,8 @@ impl Log {
         each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
     ) -> io::Result<()> {
         let active = &self.segments.active;
-        let start = match (from > active.base_offset).then(|| active.start_of(from)) {
-            Some(SegmentSearchStart::At(floor)) => floor.position,
-            Some(SegmentSearchStart::InFile) | None => Position::ZERO,
-        };
+        let floor = active.start_of(from).filter(|_| from > active.base_offset);
+        let start = floor.map_or(Position::ZERO, |it| it.position);
         self.replay_with_active_from(from, start, each)
     }
 

@@ -10,7 +10,7 @@ use crate::append::zeroes;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::entry::{
-    IndexEntry, OffsetIndexEntry, TimeIndexEntry, count_while, is_valid, relative,
+    OffsetIndexEntry, TimeIndexEntry, entries_while, is_valid, last, relative,
 };
 use crate::index::repair::OffsetAndTimeIndexBuilder;
 use crate::leader_epochs::LeaderEpochCache;
@@ -170,34 +170,27 @@ fn resume_at_entry(
 ) -> Option<(SegmentRecoveryProgress, Position)> {
     let base = indexes.base_offset;
     let read = |kind| disk::read(&file_name::path(directory, base, kind)).ok();
-    let mut offsets = read(SegmentFileKind::OffsetIndex)?;
-    let mut times = read(SegmentFileKind::TimeIndex)?;
+    let offsets = read(SegmentFileKind::OffsetIndex)?;
+    let times = read(SegmentFileKind::TimeIndex)?;
     if !is_valid::<OffsetIndexEntry>(&offsets) || !is_valid::<TimeIndexEntry>(&times) {
         return None;
     }
-    let newest = TimeIndexEntry::decode(times.as_chunks::<{ TimeIndexEntry::BYTES }>().0.last()?);
+    let newest: TimeIndexEntry = last(&times)?;
     let durable = |entry: &OffsetIndexEntry| {
         base + i64::from(entry.relative_offset) < recovery_point
             && entry.relative_offset <= newest.relative_offset
     };
-    let kept = count_while::<OffsetIndexEntry>(&offsets, durable);
-    offsets.truncate(kept * OffsetIndexEntry::BYTES);
-    let last = offsets.len().checked_sub(OffsetIndexEntry::BYTES)?;
-    let entry = OffsetIndexEntry::decode(&offsets[last..]);
+    let offsets = entries_while(&offsets, durable).to_vec();
+    let entry: OffsetIndexEntry = last(&offsets)?;
     let mut header = [0; BATCH_OVERHEAD];
     disk::read_exact_at(file, &mut header, u64::from(entry.position.0)).ok()?;
     let batch = BatchLocation::parse(&header, entry.position).ok()?;
     if batch.last_offset != base + i64::from(entry.relative_offset) {
         return None;
     }
-    let kept =
-        count_while::<TimeIndexEntry>(&times, |t| t.relative_offset <= entry.relative_offset);
-    times.truncate(kept * TimeIndexEntry::BYTES);
-    let newest = times.as_chunks::<{ TimeIndexEntry::BYTES }>().0.last();
-    let rule = indexes
-        .built
-        .rule
-        .resume(newest.map(|it| TimeIndexEntry::decode(it)));
+    let is_before = |it: &TimeIndexEntry| it.relative_offset <= entry.relative_offset;
+    let times = entries_while(&times, is_before).to_vec();
+    let rule = indexes.built.rule.resume(last(&times));
     indexes.next_offset = first_offset(&batch);
     indexes.built = OffsetAndTimeIndexBuilder {
         rule,

@@ -12,7 +12,7 @@
 use crate::disk;
 use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
 use crate::index::transactions;
-use crate::open::load::{LogLoader, SegmentFileSizesFoundAtLoad};
+use crate::open::load::LogLoader;
 use crate::open::recover_one_segment::{Recovery, recover_segment};
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::removal;
@@ -31,21 +31,14 @@ impl LogLoader {
     pub(crate) fn repair_indexes(&mut self) -> io::Result<()> {
         let whole =
             |bytes: Option<u64>, entry: usize| bytes.is_some_and(|bytes| bytes % entry as u64 == 0);
-        let damaged = |s: &SegmentFileSizesFoundAtLoad| {
-            !whole(s.offset_index, OffsetIndexEntry::BYTES)
-                || !whole(s.time_index, TimeIndexEntry::BYTES)
-        };
-        let bases: Vec<(Offset, bool)> = self
-            .segments
-            .iter()
-            .filter(|(_, s)| damaged(s))
-            .map(|(base, s)| (*base, whole(s.offset_index, OffsetIndexEntry::BYTES)))
-            .collect();
-        for (base, offsets_are_whole) in bases {
-            let kind = match offsets_are_whole {
-                true => SegmentFileKind::TimeIndex,
-                false => SegmentFileKind::OffsetIndex,
-            };
+        let damaged = self.segments.iter().filter_map(|(base, s)| {
+            if !whole(s.offset_index, OffsetIndexEntry::BYTES) {
+                return Some((*base, SegmentFileKind::OffsetIndex));
+            }
+            let is_damaged = !whole(s.time_index, TimeIndexEntry::BYTES);
+            is_damaged.then_some((*base, SegmentFileKind::TimeIndex))
+        });
+        for (base, kind) in Vec::from_iter(damaged) {
             let path = self.path(base, kind);
             tracing::warn!(file = %path.display(), "rebuilding a missing or damaged index from its segment");
             self.recover_from(base, SegmentsToRecoverScope::OneSegment, Offset::ZERO)?;

@@ -7,7 +7,6 @@ use super::tail::TailSlice;
 use super::{LogReadRange, PendingLogRead, wanted_bytes};
 use crate::journal::attachment::Batches;
 use crate::log::Log;
-use crate::segment::active::SegmentSearchStart;
 use crate::{SliceBatch, disk};
 use protocol::ids::{Offset, Position};
 use ring::{DiskCallKind, timer};
@@ -50,11 +49,8 @@ impl PendingLogRead {
         if self.from.offset >= end_offset {
             return write().await;
         }
-        let may_reach_end = match self.active.start {
-            SegmentSearchStart::At(floor) => self.from.reach(floor.position) >= end,
-            SegmentSearchStart::InFile => true,
-        };
-        let is_written = may_reach_end
+        let reach = self.active.start.map(|it| self.from.reach(it.position));
+        let is_written = reach.is_none_or(|it| it >= end)
             && on.stalled_for(timer::now()) < WRITE_WAIT_MAX
             && matches!(timer::timeout(WRITE_WAIT_MAX, write()).await, Ok(Ok(())));
         if !is_written {

@@ -4,7 +4,7 @@
 
 use crate::append::copies::Kept;
 use crate::config::LogConfig;
-use crate::index::active::{ActiveSegmentIndex, ActiveSegmentIndexLookupResult};
+use crate::index::active::ActiveSegmentIndex;
 use crate::index::entry::{
     IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, relative_to_search,
 };
@@ -60,15 +60,6 @@ pub(crate) struct SegmentRollAgeState {
     pub(crate) created: TimestampMs,
     /// Subtracted from `segment.ms`.
     pub(crate) jitter_ms: i64,
-}
-
-/// Where a look-up in the active segment starts.
-#[derive(Clone, Debug)]
-pub(crate) enum SegmentSearchStart {
-    /// At the position of a batch.
-    At(IndexedPositionWithOffsetBounds),
-    /// At a position given by the part of the index that is only in the file.
-    InFile,
 }
 
 impl WrittenBatchMetadata {
@@ -154,27 +145,24 @@ impl ActiveSegment {
         });
     }
 
-    /// Where to start looking for an offset.
-    pub(crate) fn start_of(&self, offset: Offset) -> SegmentSearchStart {
+    /// Where to start looking for an offset; `None` if that is in the part of the index that is only in the file.
+    pub(crate) fn start_of(&self, offset: Offset) -> Option<IndexedPositionWithOffsetBounds> {
         let target = relative_to_search(offset, self.base_offset);
-        match self.offset_index.floor(|e| e.relative_offset <= target) {
-            ActiveSegmentIndexLookupResult::Entry(entry, before) => {
-                SegmentSearchStart::At(IndexedPositionWithOffsetBounds::of(entry, before))
+        let entries = (self.offset_index).entries_while(|e| e.relative_offset <= target)?;
+        Some(match entries.split_last() {
+            Some((entry, before)) => {
+                IndexedPositionWithOffsetBounds::of(*entry, before.last().copied())
             }
-            ActiveSegmentIndexLookupResult::None => {
-                SegmentSearchStart::At(IndexedPositionWithOffsetBounds::BEGINNING)
-            }
-            ActiveSegmentIndexLookupResult::InFile => SegmentSearchStart::InFile,
-        }
+            None => IndexedPositionWithOffsetBounds::BEGINNING,
+        })
     }
 
     /// The last indexed batch start at or before `position`, if that part of the index is in memory
     /// or mapped.
     pub(crate) fn boundary_before(&self, position: Position) -> Option<Position> {
-        match self.offset_index.floor(|e| e.position <= position) {
-            ActiveSegmentIndexLookupResult::Entry(entry, _) => Some(entry.position),
-            ActiveSegmentIndexLookupResult::None => None,
-            ActiveSegmentIndexLookupResult::InFile => self.index_in_file.boundary_before(position),
+        match self.offset_index.entries_while(|e| e.position <= position) {
+            Some(entries) => entries.last().map(|it| it.position),
+            None => self.index_in_file.boundary_before(position),
         }
     }
 }

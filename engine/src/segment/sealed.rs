@@ -53,7 +53,8 @@ pub(crate) struct SealedSegment {
     reservation: Mutex<Option<Arc<Reservation>>>,
     offset_index: MappedIndex,
     time_index: MappedIndex,
-    beyond_repair: AtomicBool,
+    /// Its batches are damaged as well, so that its indexes cannot be rebuilt.
+    pub(crate) is_beyond_repair: AtomicBool,
     largest_timestamp: OnceLock<TimestampMs>,
     /// The same, checked against the batches.
     checked_timestamp: OnceLock<TimestampMs>,
@@ -92,7 +93,7 @@ impl SealedSegment {
             reservation: Mutex::new(None),
             offset_index: MappedIndex::new(lengths.offset_index),
             time_index: MappedIndex::new(lengths.time_index),
-            beyond_repair: AtomicBool::new(false),
+            is_beyond_repair: AtomicBool::new(false),
             largest_timestamp: OnceLock::new(),
             checked_timestamp: OnceLock::new(),
             record_times: OnceLock::new(),
@@ -430,15 +431,6 @@ impl SealedSegment {
     ) -> (MappedIndexEntries, MappedIndexEntries) {
         let times = self.time_index.set_rebuilt(times);
         (self.offset_index.set_rebuilt(offsets), times)
-    }
-
-    /// Whether its batches are damaged as well, so that its indexes cannot be rebuilt.
-    pub(crate) fn is_beyond_repair(&self) -> bool {
-        self.beyond_repair.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn set_beyond_repair(&self) {
-        self.beyond_repair.store(true, Ordering::Relaxed);
     }
 
     /// `None` if the index is damaged or missing.
