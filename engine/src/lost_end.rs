@@ -12,7 +12,7 @@ mod missing_logs;
 pub(crate) mod power_loss;
 
 use crate::append::{AppendOrigin, AppendRequest};
-use crate::disk::atomic_file;
+use crate::disk::atomic_file::{self, Properties};
 use crate::log::Log;
 use crate::open::error::LogOpenError;
 use crate::set_aside;
@@ -21,7 +21,6 @@ use protocol::batch::{BatchBuilder, BatchOptions};
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use std::io;
 use std::path::{Path, PathBuf};
-use text::properties;
 
 /// The name of the file in a partition's directory.
 pub(crate) const FILE: &str = "chiplog.lost";
@@ -73,18 +72,16 @@ impl LostEnd {
 
     /// The loss that is noted in a partition's directory. A damaged file still shows that there was one.
     pub(crate) fn read(log: &Path) -> io::Result<Option<Self>> {
-        let parse = |bytes: Vec<u8>| {
-            let values = properties::parse(&bytes).ok()?;
-            let reached = values.get("reached")?.trim().parse().ok();
-            let name = values.get("extent")?.trim();
+        let parse = |values: Properties| {
+            let name: String = values.get("extent")?;
             let mut extents = [Extent::Unsynced, Extent::Known, Extent::Unknown].into_iter();
             Some(Self {
-                reached: Offset(reached.filter(|it| *it >= 0)?),
+                reached: Offset(values.get("reached").filter(|it| *it >= 0)?),
                 extent: extents.find(|it| it.name() == name)?,
             })
         };
-        let bytes = atomic_file::read_bytes(&log.join(FILE))?;
-        Ok(bytes.map(|it| parse(it).unwrap_or(Self::UNKNOWN)))
+        let values = Properties::read(&log.join(FILE))?;
+        Ok(values.map(|it| parse(it).unwrap_or(Self::UNKNOWN)))
     }
 
     /// Adds this loss durably to what is noted in a partition's directory, and returns the sum.

@@ -4,10 +4,9 @@
 //! time, which no copy of the file keeps. Blocking.
 
 use std::io;
-use std::path::Path;
 
 use crate::directory::LogDirectory;
-use crate::directory::run_checkpoint::birth_time_ns;
+use crate::directory::run_checkpoint::{birth_time_ns, is_copy};
 use crate::disk::atomic_file;
 
 const STORE: &str = "chiplog.store";
@@ -36,33 +35,23 @@ impl LogDirectory {
 
     /// Reads the file with this name; `None` if it does not exist.
     pub fn read_note(&self, name: &str) -> io::Result<Option<Note>> {
-        read(&self.path().join(name))
+        let path = self.path().join(name);
+        let Some(content) = atomic_file::read(&path)? else {
+            return Ok(None);
+        };
+        let (first, text) = content.split_once('\n').unwrap_or_default();
+        let written = first.strip_prefix(BIRTH_TIME);
+        Ok(Some(Note {
+            text: text.to_owned(),
+            is_copy: is_copy(&path, written.and_then(|it| it.parse().ok()))?,
+        }))
     }
 
     /// Replaces the file with this name, durably.
     pub fn write_note(&self, name: &str, text: &str) -> io::Result<()> {
-        write(&self.path().join(name), text)
+        atomic_file::replace_with(&self.path().join(name), |new_file| {
+            let birth = birth_time_ns(new_file)?.map(|it| it.to_string());
+            Ok(format!("{BIRTH_TIME}{}\n{text}", birth.unwrap_or_default()))
+        })
     }
-}
-
-fn read(path: &Path) -> io::Result<Option<Note>> {
-    let Some(content) = atomic_file::read(path)? else {
-        return Ok(None);
-    };
-    let (first, text) = content.split_once('\n').unwrap_or_default();
-    let written = first
-        .strip_prefix(BIRTH_TIME)
-        .and_then(|it| it.parse().ok());
-    let births: Option<(i64, i64)> = written.zip(birth_time_ns(path)?);
-    Ok(Some(Note {
-        text: text.to_owned(),
-        is_copy: births.is_some_and(|(written, found)| written != found),
-    }))
-}
-
-fn write(path: &Path, text: &str) -> io::Result<()> {
-    atomic_file::replace_with(path, |new_file| {
-        let birth = birth_time_ns(new_file)?.map(|it| it.to_string());
-        Ok(format!("{BIRTH_TIME}{}\n{text}", birth.unwrap_or_default()))
-    })
 }

@@ -5,7 +5,7 @@
 //!
 //! While the node has a journal, the version has a suffix. Kafka and earlier releases refuse such a directory.
 
-use crate::disk::atomic_file;
+use crate::disk::atomic_file::{self, Properties};
 use crate::disk::error::invalid_file;
 use protocol::ids::{BrokerId, Uuid};
 use std::collections::BTreeMap;
@@ -99,9 +99,8 @@ impl MetaProperties {
     }
 
     pub(crate) fn mark(directory: &Path) -> io::Result<Option<JournalMark>> {
-        let bytes = atomic_file::read_bytes(&directory.join(FILE))?;
-        let values = properties::parse(&bytes.unwrap_or_default()).unwrap_or_default();
-        Ok((values.get("version")).and_then(|it| Some(JournalMark::split(it)?.1)))
+        let values = Properties::read(&directory.join(FILE))?;
+        Ok(values.and_then(|it| Some(JournalMark::split(&it.get::<String>("version")?)?.1)))
     }
 
     pub(crate) fn set_mark(directory: &Path, mark: Option<JournalMark>) -> io::Result<()> {

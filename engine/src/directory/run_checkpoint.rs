@@ -5,12 +5,11 @@
 
 use crate::directory::meta_properties::MetaProperties;
 use crate::disk;
-use crate::disk::atomic_file;
+use crate::disk::atomic_file::{self, Properties};
 use protocol::ids::{BrokerEpoch, Offset, Uuid};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
-use text::properties;
 
 const DIRECTORY_ID: &str = "directory.id";
 
@@ -45,11 +44,10 @@ impl KraftBrokerRunCheckpoint {
     /// Reads the file; `None` if it is missing, or a power loss has left it incomplete.
     pub fn read(directory: &Path) -> io::Result<Option<FoundRunCheckpoint>> {
         let path = Self::path(directory);
-        let bytes = atomic_file::read_bytes(&path)?;
-        let Some(values) = bytes.and_then(|bytes| properties::parse(&bytes).ok()) else {
+        let Some(values) = Properties::read(&path)? else {
             return Ok(None);
         };
-        let number = |key| values.get(key)?.trim().parse::<i64>().ok();
+        let number = |key| values.get::<i64>(key);
         let Some((epoch, offset)) = number("broker.epoch").zip(number("metadata.offset")) else {
             return Ok(None);
         };
@@ -58,10 +56,9 @@ impl KraftBrokerRunCheckpoint {
             metadata_offset: Offset(offset),
             ran_at: number("ran.at").map(Offset),
         };
-        let births = number("birth.time.ns").zip(birth_time_ns(&path)?);
         Ok(Some(FoundRunCheckpoint {
             run,
-            is_copy: births.is_some_and(|(written, found)| written != found),
+            is_copy: is_copy(&path, number("birth.time.ns"))?,
             is_of_this_boot: boot_id().is_some_and(|id| number("boot.id") == Some(id)),
         }))
     }
@@ -95,13 +92,8 @@ impl KraftBrokerRunCheckpoint {
 
     /// The id that the directory had in that run. Formatting it again gives it a new one, and keeps its logs.
     pub fn directory_id(directory: &Path) -> Option<Uuid> {
-        let bytes = atomic_file::read_bytes(&Self::path(directory)).ok()??;
-        properties::parse(&bytes)
-            .ok()?
-            .get(DIRECTORY_ID)?
-            .trim()
-            .parse()
-            .ok()
+        let values = Properties::read(&Self::path(directory)).ok()??;
+        values.get(DIRECTORY_ID)
     }
 
     /// Removes the file durably.
@@ -122,6 +114,12 @@ pub(crate) fn birth_time_ns(path: &Path) -> io::Result<Option<i64>> {
     let birth = disk::metadata(path)?.created().ok();
     let since_epoch = birth.and_then(|birth| birth.duration_since(UNIX_EPOCH).ok());
     Ok(since_epoch.and_then(|it| it.as_nanos().try_into().ok()))
+}
+
+/// Whether a file has another birth time than the one that was `written` into it. Without one of them it is no copy.
+pub(crate) fn is_copy(path: &Path, written: Option<i64>) -> io::Result<bool> {
+    let births = written.zip(birth_time_ns(path)?);
+    Ok(births.is_some_and(|(written, found)| written != found))
 }
 
 #[cfg(test)]

@@ -3,11 +3,10 @@
 //! Blocking.
 
 use crate::directory::LogDirectory;
-use crate::disk::atomic_file;
+use crate::disk::atomic_file::{self, Properties};
 use protocol::ids::BrokerId;
 use std::io;
 use std::path::Path;
-use text::properties;
 
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,20 +25,18 @@ impl ZkBrokerChangeCountCheckpoint {
 
     /// Reads the file of a directory; `None` if it has none.
     pub fn read(directory: &Path) -> io::Result<Option<Self>> {
-        let Some(bytes) = atomic_file::read_bytes(&directory.join(Self::FILE))? else {
+        let Some(values) = Properties::read(&directory.join(Self::FILE))? else {
             return Ok(None);
         };
         let damaged = || io::Error::new(io::ErrorKind::InvalidData, "it is damaged");
-        Self::parse(&bytes).map(Some).ok_or_else(damaged)
+        Self::parse(&values).map(Some).ok_or_else(damaged)
     }
 
-    fn parse(bytes: &[u8]) -> Option<Self> {
-        let values = properties::parse(bytes).ok()?;
-        let value = |key| values.get(key).map(|value| value.trim());
+    fn parse(values: &Properties) -> Option<Self> {
         Some(Self {
-            cluster_id: value("cluster.id")?.to_owned(),
-            broker: BrokerId(value("broker.id")?.parse().ok()?),
-            change_count: value("change.count")?.parse().ok()?,
+            cluster_id: values.get("cluster.id")?,
+            broker: BrokerId(values.get("broker.id")?),
+            change_count: values.get("change.count")?,
         })
     }
 }

@@ -5,12 +5,30 @@
 
 use crate::disk;
 use crate::disk::error::{if_found, invalid_file};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::path::Path;
+use std::str::FromStr;
 
 /// Suffix of the temporary file.
 pub(crate) const BESIDE: &str = ".tmp";
+
+/// The values of a file in the format of Java's properties.
+pub(crate) struct Properties(BTreeMap<String, String>);
+
+impl Properties {
+    /// `None` if the file does not exist. A malformed one has no values.
+    pub(crate) fn read(path: &Path) -> io::Result<Option<Self>> {
+        let parse = |bytes: Vec<u8>| text::properties::parse(&bytes).unwrap_or_default();
+        Ok(read_bytes(path)?.map(parse).map(Self))
+    }
+
+    /// `None` if the value is missing or malformed.
+    pub(crate) fn get<T: FromStr>(&self, key: &str) -> Option<T> {
+        self.0.get(key)?.trim().parse().ok()
+    }
+}
 
 /// Replaces the file at `path` so that after a crash it has either the old or the new content.
 pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {

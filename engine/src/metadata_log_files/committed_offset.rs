@@ -3,11 +3,10 @@
 //!
 //! It is not synced, since an older offset is true as well. Blocking.
 
-use crate::disk::atomic_file;
+use crate::disk::atomic_file::{self, Properties};
 use protocol::ids::Offset;
 use std::io;
 use std::path::Path;
-use text::properties;
 
 const FILE: &str = "chiplog.committed";
 
@@ -18,11 +17,7 @@ pub fn read(directory: &Path) -> io::Result<Option<Offset>> {
 
 /// Reads any file of this form.
 pub(super) fn read_offset(path: &Path) -> io::Result<Option<Offset>> {
-    let bytes = atomic_file::read_bytes(path)?;
-    Ok(bytes.and_then(|bytes| {
-        let values = properties::parse(&bytes).ok()?;
-        values.get("offset")?.trim().parse().ok().map(Offset)
-    }))
+    Ok(Properties::read(path)?.and_then(|it| it.get("offset").map(Offset)))
 }
 
 /// Replaces the file.

@@ -4,10 +4,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use text::properties;
-
-use crate::directory::run_checkpoint::birth_time_ns;
-use crate::disk::atomic_file;
+use crate::directory::run_checkpoint::{birth_time_ns, is_copy};
+use crate::disk::atomic_file::{self, Properties};
 
 /// What the file says about the log beside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,16 +39,13 @@ impl KraftVoterCheckpoint {
     /// Reads the file; `None` if it is missing or incomplete.
     pub fn read(directory: &Path) -> io::Result<Option<Self>> {
         let path = Self::path(directory);
-        let bytes = atomic_file::read_bytes(&path)?;
-        let Some(values) = bytes.and_then(|bytes| properties::parse(&bytes).ok()) else {
+        let Some(values) = Properties::read(&path)? else {
             return Ok(None);
         };
-        let value = |key| values.get(key).map(|it| it.trim());
-        let state = (Self::ALL.into_iter()).find(|it| value("state") == Some(it.name()));
-        let written = value("birth.time.ns").and_then(|it| it.parse::<i64>().ok());
-        let births = written.zip(birth_time_ns(&path)?);
-        Ok(match state {
-            Some(Self::Complete) if births.is_some_and(|(written, found)| written != found) => {
+        let name = values.get::<String>("state");
+        let mut all = Self::ALL.into_iter();
+        Ok(match all.find(|it| name.as_deref() == Some(it.name())) {
+            Some(Self::Complete) if is_copy(&path, values.get("birth.time.ns"))? => {
                 Some(Self::Copied)
             }
             state => state,
