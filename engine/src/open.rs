@@ -5,7 +5,6 @@ pub(crate) mod error;
 pub(crate) mod find_lost_end;
 pub(crate) mod leftover_files;
 pub(crate) mod load;
-pub(crate) mod progress;
 pub(crate) mod read_whole_log;
 pub(crate) mod recover_one_segment;
 pub(crate) mod select_segments_to_recover;

@@ -6,13 +6,16 @@ use crate::directory::{LogDirectory, METADATA_TOPIC};
 use crate::disk;
 use crate::log::Log;
 use crate::open::error::LogOpenError;
-use crate::open::progress::LogLoadProgress;
 use crate::segment::removal::DelayedFileRemoval;
 use protocol::ids::TimestampMs;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+/// Interval of the progress messages.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Options for loading logs.
 #[derive(Clone, Copy)]
@@ -94,18 +97,26 @@ impl LogDirectory {
         finished: &AtomicUsize,
     ) -> LogDirectoryLoadResult {
         let next = AtomicUsize::new(0);
-        let progress = LogLoadProgress::of(partitions.len());
-        let loaded = Mutex::new(LogDirectoryLoadResult::default());
+        let (began, directory) = (Instant::now(), self.path.display());
+        let shared = Mutex::new((LogDirectoryLoadResult::default(), began));
         let work = || {
             while let Some(tp) = partitions.get(next.fetch_add(1, Ordering::Relaxed)) {
                 let config = (options.config)(&tp.topic);
                 let opened = self.load_log_at(self.directory_of(tp), tp, config, options.now);
-                let mut loaded = loaded.lock().expect("lock poisoned");
-                progress.one_more(&self.path);
+                let (loaded, last_line) = &mut *shared.lock().expect("lock poisoned");
                 finished.fetch_add(1, Ordering::Relaxed);
                 match opened {
                     Ok(log) => loaded.logs.push(log),
                     Err(error) => loaded.failed.push((self.directory_of(tp), error)),
+                }
+                let done = loaded.logs.len() + loaded.failed.len();
+                let left = partitions.len() - done;
+                if left == 0 {
+                    let ms = began.elapsed().as_millis() as u64;
+                    tracing::info!(%directory, loaded = done, ms, "loaded all logs");
+                } else if last_line.elapsed() >= PROGRESS_INTERVAL {
+                    *last_line = Instant::now();
+                    tracing::info!(%directory, loaded = done, left, "loading logs");
                 }
             }
         };
@@ -115,7 +126,7 @@ impl LogDirectory {
             }
             work();
         });
-        let mut loaded = loaded.into_inner().expect("lock poisoned");
+        let (mut loaded, _) = shared.into_inner().expect("lock poisoned");
         loaded
             .logs
             .sort_by(|a, b| a.topic_partition.cmp(&b.topic_partition));
