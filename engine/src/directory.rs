@@ -32,7 +32,7 @@ pub(crate) mod zookeeper_checkpoint;
 
 use crate::config::LogConfig;
 use crate::directory::health::LogDirectoryHealth;
-use crate::directory::lock::{LogDirectoryLock, LogDirectoryLockError};
+use crate::directory::lock::LogDirectoryLock;
 use crate::directory::meta_properties::MetaProperties;
 use crate::directory::partition_name::TopicPartition;
 use crate::disk;
@@ -169,13 +169,7 @@ impl LogDirectory {
             source,
         };
         disk::make_directories(&path).map_err(io)?;
-        let lock = LogDirectoryLock::take(&path).map_err(|error| match error {
-            LogDirectoryLockError::Held(pid) => LogDirectoryError::InUse {
-                path: path.clone(),
-                pid,
-            },
-            LogDirectoryLockError::Io(source) => io(source),
-        })?;
+        let lock = LogDirectoryLock::take(&path)?;
         let identity = MetaProperties::read(&path).map_err(io)?;
         let read_marker = || shutdown_marker::read(&path.join(CLEAN_SHUTDOWN)).map_err(io);
         if !read_marker()?.0 && space::DiskSpace::of(&path).is_ok_and(|space| space.is_short()) {

@@ -17,10 +17,10 @@ mod staging;
 pub use answers::{Answer, Question};
 pub use markers::{Decision, Outcome};
 pub use source::Uploaded;
-pub(crate) use staging::Lock;
 
 use crate::TopicPartition;
 use crate::directory::METADATA_TOPIC;
+use crate::directory::lock::LogDirectoryLock;
 use crate::verify::layout::refusal;
 use crate::verify::log_dir::is_same_topic;
 use crate::verify::transactions::Transactions;
@@ -55,13 +55,13 @@ pub struct Plan {
     sources: Vec<Source>,
     /// For a new `partition.metadata`.
     topic_id: Option<Uuid>,
-    _lock: Lock,
+    _lock: LogDirectoryLock,
 }
 
 impl Plan {
     /// Fails if the directory is in use, or if `replica` has another history.
     pub fn new(path: &Path, replica: Option<&Path>, progress: Progress<'_>) -> io::Result<Self> {
-        let lock = Lock::take(&Partition::at(path)?.log_dir.path, path)?;
+        let lock = LogDirectoryLock::take_offline(&Partition::at(path)?.log_dir.path, path)?;
         let partition = Partition::at(path)?;
         if partition.marker.is_some() && partition.log_dir.is_formatted {
             return Err(refusal(

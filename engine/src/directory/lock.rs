@@ -9,9 +9,11 @@
 //!
 //! An operator whose start is refused may delete that file, so the directory itself has a `flock` too.
 
+use super::LogDirectoryError;
 use crate::disk;
-use crate::disk::error::DiskError;
+use crate::disk::error::{DiskError, if_found};
 use rustix::fs::{FlockOperation, fcntl_lock};
+use rustix::io::Errno;
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions, TryLockError};
@@ -34,46 +36,54 @@ pub(crate) struct LogDirectoryLock {
     directory: File,
 }
 
-/// Why a directory could not be locked.
-#[derive(Debug)]
-pub(crate) enum LogDirectoryLockError {
-    /// Another user has the lock: the process with this id, if known.
-    Held(Option<i32>),
-    /// The file could not be created or locked.
-    Io(io::Error),
-}
-
 impl LogDirectoryLock {
     /// Locks a directory, or reports the current holder.
-    pub(crate) fn take(directory: &Path) -> Result<Self, LogDirectoryLockError> {
+    pub(crate) fn take(directory: &Path) -> Result<Self, LogDirectoryError> {
+        let path = directory.to_owned();
+        match Self::try_take(directory) {
+            Ok(Ok(lock)) => Ok(lock),
+            Ok(Err(pid)) => Err(LogDirectoryError::InUse { path, pid }),
+            Err(source) => Err(LogDirectoryError::Io { path, source }),
+        }
+    }
+
+    /// The same for a tool, which may run as root. A new lock file gets the owner of the directory `like`.
+    pub(crate) fn take_offline(directory: &Path, like: &Path) -> io::Result<Self> {
+        let (path, file) = (directory.to_owned(), directory.join(FILE));
+        let is_new = !disk::exists(&file)?;
+        let in_use = |pid| io::Error::other(LogDirectoryError::InUse { path, pid });
+        let lock = Self::try_take(directory)?.map_err(in_use)?;
+        if is_new {
+            disk::copy_access(&disk::metadata(like)?, &file)?;
+        }
+        Ok(lock)
+    }
+
+    /// The inner error has the id of the process that has the lock, if known.
+    fn try_take(directory: &Path) -> io::Result<Result<Self, Option<i32>>> {
         let path = directory.join(FILE);
         let mut locked = locked();
-        match id_of(&path) {
-            Ok(id) if locked.contains_key(&id) => {
-                let own = i32::try_from(std::process::id()).ok();
-                return Err(LogDirectoryLockError::Held(own));
-            }
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(LogDirectoryLockError::Io(error));
-            }
-            _ => {}
+        if if_found(id_of(&path))?.is_some_and(|id| locked.contains_key(&id)) {
+            return Ok(Err(i32::try_from(std::process::id()).ok()));
         }
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        let file = disk::open(&options, &path).map_err(LogDirectoryLockError::Io)?;
-        fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)
-            .map_err(|error| to_lock_error(&file, error))?;
-        let directory = disk::open_to_read(directory).map_err(LogDirectoryLockError::Io)?;
+        let file = disk::open(&options, &path)?;
+        match fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
+            Err(Errno::WOULDBLOCK | Errno::ACCESS) => return Ok(Err(holder_of(&file))),
+            taken => taken.map_err(DiskError::of("lock", &file))?,
+        }
+        let directory = disk::open_to_read(directory)?;
         // Network file systems cannot lock a directory.
         if let Err(TryLockError::WouldBlock) = directory.try_lock() {
-            return Err(LogDirectoryLockError::Held(None));
+            return Ok(Err(None));
         }
-        let id = id_of(&path).map_err(LogDirectoryLockError::Io)?;
+        let id = id_of(&path)?;
         locked.insert(id, Arc::new(file));
-        Ok(Self {
+        Ok(Ok(Self {
             file: id,
             directory,
-        })
+        }))
     }
 
     /// Whether the locked file was deleted. A rename or an unmount does not delete it.
@@ -101,15 +111,9 @@ fn id_of(path: &Path) -> io::Result<FileId> {
     Ok((found.dev(), found.ino()))
 }
 
-fn to_lock_error(file: &File, error: rustix::io::Errno) -> LogDirectoryLockError {
-    use rustix::io::Errno;
-    if !matches!(error, Errno::WOULDBLOCK | Errno::ACCESS) {
-        return LogDirectoryLockError::Io(DiskError::of("lock", file)(error));
-    }
-    let wanted = Flock::from(FlockType::WriteLock);
-    let holder = fcntl_getlk(file, &wanted).ok().flatten();
-    let pid = holder.and_then(|held| held.pid);
-    LogDirectoryLockError::Held(pid.map(|pid| pid.as_raw_nonzero().get()))
+fn holder_of(file: &File) -> Option<i32> {
+    let held = fcntl_getlk(file, &Flock::from(FlockType::WriteLock)).ok()??;
+    Some(held.pid?.as_raw_nonzero().get())
 }
 
 #[cfg(test)]
@@ -123,7 +127,10 @@ mod tests {
     #[test]
     fn a_second_process_is_refused_and_given_the_holders_id() {
         if let Some(directory) = std::env::var_os(SECOND) {
-            println!("{:?}", LogDirectoryLock::take(Path::new(&directory)));
+            println!(
+                "{:?}",
+                LogDirectoryLock::try_take(Path::new(&directory)).unwrap()
+            );
             return;
         }
         let directory = tempfile::tempdir().unwrap();
@@ -136,11 +143,11 @@ mod tests {
                 .env(SECOND, directory.path());
             String::from_utf8(second.output().unwrap().stdout).unwrap()
         };
-        let rejected = format!("Err(Held(Some({})))", std::process::id());
+        let rejected = format!("Err(Some({}))", std::process::id());
         let lock = LogDirectoryLock::take(directory.path()).unwrap();
         // A failed attempt must not release the lock.
         for _ in 0..2 {
-            let again = LogDirectoryLock::take(directory.path());
+            let again = LogDirectoryLock::try_take(directory.path()).unwrap();
             assert_eq!(format!("{again:?}"), rejected);
             let other = in_other_process();
             assert!(other.contains(&rejected), "{other}");
@@ -156,7 +163,10 @@ mod tests {
         let lock = LogDirectoryLock::take(directory.path()).unwrap();
         std::fs::remove_file(directory.path().join(FILE)).unwrap();
         let second = LogDirectoryLock::take(directory.path());
-        assert!(matches!(second, Err(LogDirectoryLockError::Held(None))));
+        assert!(matches!(
+            second,
+            Err(LogDirectoryError::InUse { pid: None, .. })
+        ));
         drop(lock);
         LogDirectoryLock::take(directory.path()).unwrap();
     }

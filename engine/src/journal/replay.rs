@@ -13,13 +13,13 @@ pub(crate) use found::{has_journal, has_journals, markers_in};
 
 use super::Durability;
 use super::format::Entry;
+use crate::directory::lock::LogDirectoryLock;
 use crate::directory::meta_properties::{self, JournalMark, MetaProperties};
 use crate::directory::partition_files::INCOMPLETE;
 use crate::directory::{CLEAN_SHUTDOWN, RECOVERY_POINTS, checkpoint};
 use crate::disk::atomic_file;
 use crate::disk::error::if_valid;
 use crate::lost_end::{self, LostEnd};
-use crate::repair::Lock;
 use crate::segment::file_name::SegmentFileName;
 use crate::verify::Offsets;
 use crate::verify::layout::{name_of, refusal};
@@ -128,7 +128,7 @@ pub fn unmark_offline(directory: &Path) -> io::Result<()> {
 }
 
 fn change_offline<T>(directory: &Path, change: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-    let _lock = Lock::take(directory, directory)?;
+    let _lock = LogDirectoryLock::take_offline(directory, directory)?;
     let files = [meta_properties::FILE, RECOVERY_POINTS].map(|it| directory.join(it));
     let before = files.each_ref().map(|it| disk::metadata(it));
     let changed = change();

@@ -3,8 +3,6 @@
 //! Unchanged files and the originals of replaced ones are hard links. The directory has no partition's name, since a broker
 //! that found it after a crash would recover or truncate the files that it shares.
 
-use crate::directory::LogDirectoryError;
-use crate::directory::lock::{self, LogDirectoryLock, LogDirectoryLockError};
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
 use crate::disk::error::if_found;
@@ -17,12 +15,6 @@ use std::time::SystemTime;
 
 const DIRECTORY: &str = "chiplog.repair";
 const WRITE_BYTES: usize = 1 << 20;
-
-/// The lock of the directory that has a partition.
-#[derive(Debug)]
-pub(crate) struct Lock {
-    _held: LogDirectoryLock,
-}
 
 /// Dropping it removes the directory.
 pub(super) struct Staging {
@@ -37,25 +29,6 @@ pub(super) struct NewFile {
     pending: Vec<u8>,
     /// That of the original: it is the age of records without timestamps.
     modified: Option<SystemTime>,
-}
-
-impl Lock {
-    /// A new lock file gets the owner of the directory `like`.
-    pub(crate) fn take(log_dir: &Path, like: &Path) -> io::Result<Self> {
-        let path = log_dir.to_owned();
-        let file = path.join(lock::FILE);
-        let is_new = !disk::exists(&file)?;
-        let held = LogDirectoryLock::take(&path).map_err(|error| match error {
-            LogDirectoryLockError::Held(pid) => {
-                io::Error::other(LogDirectoryError::InUse { path, pid })
-            }
-            LogDirectoryLockError::Io(error) => error,
-        })?;
-        if is_new {
-            disk::copy_access(&disk::metadata(like)?, &file)?;
-        }
-        Ok(Self { _held: held })
-    }
 }
 
 impl Staging {
