@@ -18,30 +18,12 @@ pub enum RingOrInlineWriteMode {
     Inline,
 }
 
-struct FileSystemProfile {
-    magic: FsWord,
-    inline: InlineFileWritePolicy,
-    /// Whether reads of cached pages wait for the lock that a write holds.
-    reads_lock: bool,
-    /// Whether appends into reserved blocks were measured (docs/benchmarks.md, "File systems"), and a truncation frees
-    /// those that were not used. Direct appends were measured on the same ones.
-    gains_by_reserving: bool,
-}
-
-/// When a file system is written on the calling thread.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum InlineFileWritePolicy {
-    /// Its writes never wait for a disk.
-    Always,
-    /// After [`prefer_inline_writes`]: that is cheaper, but may block. RWF_NOWAIT is no remedy: ext4
-    /// rejects it, and XFS waits all the same while it is frozen.
-    OnRequest,
-    Never,
-}
-
 /// The position, the length and the memory of a direct write are multiples of this.
 pub const DIRECT_BLOCK_BYTES: usize = 4096;
 
+const EXT4_MAGIC: FsWord = 0xEF53;
+const XFS_MAGIC: FsWord = 0x5846_5342;
+const TMPFS_MAGIC: FsWord = 0x0102_1994;
 const OVERLAY_MAGIC: FsWord = 0x794c_7630;
 
 static PREFERS_INLINE: AtomicBool = AtomicBool::new(false);
@@ -52,77 +34,46 @@ pub fn prefer_inline_writes() {
     PREFERS_INLINE.store(true, Ordering::Relaxed);
 }
 
-const TABLE: [FileSystemProfile; 3] = [
-    // ext4. 128 KiB appends at 50 MB/s over 6 files, inline against ring: 0.71 and 0.73 s/GB, p99.9 0.18
-    // and 0.64 ms; 16 KiB: 1.8 and 2.6 s/GB.
-    FileSystemProfile {
-        magic: 0xEF53,
-        inline: InlineFileWritePolicy::OnRequest,
-        reads_lock: false,
-        gains_by_reserving: true,
-    },
-    // XFS. The same: 0.51 and 0.76 s/GB, p99.9 0.11 and 0.35 ms; 16 KiB: 1.6 and 2.4 s/GB.
-    FileSystemProfile {
-        magic: 0x5846_5342,
-        inline: InlineFileWritePolicy::OnRequest,
-        reads_lock: true,
-        gains_by_reserving: true,
-    },
-    // tmpfs. In memory, so writes do not block, and reserved blocks would only take memory.
-    FileSystemProfile {
-        magic: 0x0102_1994,
-        inline: InlineFileWritePolicy::Always,
-        reads_lock: false,
-        gains_by_reserving: false,
-    },
-];
-
-/// Not measured, so use the path that never blocks, and reserve nothing: btrfs keeps a whole reserved extent for as long as
-/// a part of it has data, and overlays, FUSE and NFS hide which file system has the blocks.
-const UNKNOWN: FileSystemProfile = FileSystemProfile {
-    magic: 0,
-    inline: InlineFileWritePolicy::Never,
-    reads_lock: false,
-    gains_by_reserving: false,
-};
-
-fn row(magic: FsWord) -> &'static FileSystemProfile {
-    TABLE
-        .iter()
-        .find(|row| row.magic == magic)
-        .unwrap_or(&UNKNOWN)
-}
-
 /// How a file of one file system is accessed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FileSystemIoStrategy {
     pub(crate) write_path: RingOrInlineWriteMode,
+    /// Whether reads of cached pages wait for the lock that a write holds.
     pub(crate) reads_lock: bool,
+    /// Whether appends into reserved blocks were measured (docs/benchmarks.md, "File systems"), and a truncation frees
+    /// those that were not used. Direct appends were measured on the same ones.
     pub(crate) gains_by_reserving: bool,
     pub(crate) gains_by_direct_writes: bool,
 }
 
 /// The access to the file system that contains `descriptor`.
 pub(crate) fn of(descriptor: &SharedFd) -> FileSystemIoStrategy {
-    let found = fstatfs(descriptor);
-    let row = found.map_or(&UNKNOWN, |it| row(it.f_type));
-    // Otherwise a direct write would share a page or a block with a cached one.
-    let are_pages_blocks = page_bytes() as usize == DIRECT_BLOCK_BYTES
-        && found.is_ok_and(|it| it.f_bsize as usize == DIRECT_BLOCK_BYTES);
-    let write_path = match row.inline {
-        InlineFileWritePolicy::Always => RingOrInlineWriteMode::Inline,
-        InlineFileWritePolicy::OnRequest if PREFERS_INLINE.load(Ordering::Relaxed) => {
-            RingOrInlineWriteMode::Inline
-        }
-        InlineFileWritePolicy::OnRequest | InlineFileWritePolicy::Never => {
-            RingOrInlineWriteMode::Ring
-        }
+    let (magic, block_bytes) = fstatfs(descriptor).map_or((0, 0), |it| (it.f_type, it.f_bsize));
+    let (is_inline, gains_by_reserving) = match magic {
+        // Inline writes are cheaper, but may block. RWF_NOWAIT is no remedy: ext4 rejects it, and XFS waits all the same
+        // while it is frozen.
+        //
+        // ext4. 128 KiB appends at 50 MB/s over 6 files, inline against ring: 0.71 and 0.73 s/GB, p99.9 0.18
+        // and 0.64 ms; 16 KiB: 1.8 and 2.6 s/GB.
+        // XFS. The same: 0.51 and 0.76 s/GB, p99.9 0.11 and 0.35 ms; 16 KiB: 1.6 and 2.4 s/GB.
+        EXT4_MAGIC | XFS_MAGIC => (PREFERS_INLINE.load(Ordering::Relaxed), true),
+        // In memory, so writes do not block, and reserved blocks would only take memory.
+        TMPFS_MAGIC => (true, false),
+        // Not measured, so use the path that never blocks, and reserve nothing: btrfs keeps a whole reserved extent for as long as
+        // a part of it has data, and overlays, FUSE and NFS hide which file system has the blocks.
+        _ => (false, false),
     };
+    // Otherwise a direct write would share a page or a block with a cached one.
+    let are_pages_blocks =
+        page_bytes() as usize == DIRECT_BLOCK_BYTES && block_bytes as usize == DIRECT_BLOCK_BYTES;
     FileSystemIoStrategy {
-        write_path,
-        reads_lock: row.reads_lock,
-        gains_by_reserving: row.gains_by_reserving,
-        gains_by_direct_writes: row.gains_by_reserving && are_pages_blocks,
+        write_path: match is_inline {
+            true => RingOrInlineWriteMode::Inline,
+            false => RingOrInlineWriteMode::Ring,
+        },
+        reads_lock: magic == XFS_MAGIC,
+        gains_by_reserving,
+        gains_by_direct_writes: gains_by_reserving && are_pages_blocks,
     }
 }
 
@@ -130,18 +81,4 @@ pub(crate) fn of(descriptor: &SharedFd) -> FileSystemIoStrategy {
 pub(crate) fn overlay_id(file: &impl AsFd) -> Option<u64> {
     fstatfs(file).ok().filter(|it| it.f_type == OVERLAY_MAGIC)?;
     Some(fstatvfs(file).ok()?.f_fsid | 1 << 63)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_file_system_has_one_row() {
-        for (i, a) in TABLE.iter().enumerate() {
-            assert!(TABLE[i + 1..].iter().all(|b| a.magic != b.magic));
-            assert_eq!(row(a.magic).inline, a.inline);
-        }
-        assert_eq!(row(0x6969).inline, InlineFileWritePolicy::Never);
-    }
 }

@@ -67,5 +67,5 @@ pub use offload::{
     start_spare_thread,
 };
 pub use page_cache::write_back_and_evict;
-pub use priority::{set_background_policy, set_idle_policy};
+pub use priority::set_background_policy;
 pub use uring_setup::UringSetupError;
