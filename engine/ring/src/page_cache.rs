@@ -11,6 +11,7 @@
 
 use crate::descriptor::SharedFd;
 use crate::file::position_for_call;
+use memmap2::MmapOptions;
 use rustix::fs::{Advice, fadvise, sendfile};
 use rustix::io::{Errno, ReadWriteFlags, pread, preadv2};
 use std::io::{self, IoSliceMut};
@@ -135,25 +136,22 @@ fn is_cached_by_probing(descriptor: &SharedFd, position: u64, len: u64) -> bool 
 fn is_cached_in_map(descriptor: &SharedFd, position: u64, len: u64) -> bool {
     let start = position / page_bytes() * page_bytes();
     let bytes = (position + len - start) as usize;
-    let Ok(offset) = position_for_call(start) else {
+    // Its pages are never read.
+    let Ok(map) = MmapOptions::new()
+        .offset(start)
+        .len(bytes)
+        .map_raw_read_only(descriptor.raw())
+    else {
         return false;
     };
-    let (access, kind, fd) = (libc::PROT_READ, libc::MAP_SHARED, descriptor.raw());
-    // SAFETY: a new mapping touches no existing memory. Its pages are never read.
-    let map = unsafe { libc::mmap(std::ptr::null_mut(), bytes, access, kind, fd, offset) };
-    if map == libc::MAP_FAILED {
-        return false;
-    }
-    let is_cached = probe_positions(position, len).all(|at| {
+    probe_positions(position, len).all(|at| {
         let mut page = 0;
         let within = (at - start) / page_bytes() * page_bytes();
         // SAFETY: the page is in the mapping, and the kernel writes one byte a page.
-        let rc = unsafe { libc::mincore(map.byte_add(within as usize), 1, &mut page) };
+        let rc =
+            unsafe { libc::mincore(map.as_mut_ptr().add(within as usize).cast(), 1, &mut page) };
         rc == 0 && page & 1 == 1
-    });
-    // SAFETY: the mapping was created above, and nothing uses it any more.
-    unsafe { libc::munmap(map, bytes) };
-    is_cached
+    })
 }
 
 /// The first byte of the range, the first byte of each further readahead window, and the last byte.

@@ -4,25 +4,39 @@
 //! Must not know tasks or operations. Used only at start-up.
 
 use io_uring::{IoUring, Probe, opcode, squeue};
-use std::fmt;
 use std::io;
 
 /// Why an io_uring could not be created. `Display` prints one line for the operator: what is
 /// missing and how to fix it.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum UringSetupError {
-    /// `io_uring_setup` was denied by a policy: `kernel.io_uring_disabled` or a seccomp profile.
-    Forbidden {
-        /// The value of `kernel.io_uring_disabled`, if the kernel has that setting.
-        sysctl: Option<u8>,
-    },
+    /// `io_uring_setup` was denied by `kernel.io_uring_disabled`, which has this value.
+    #[error(
+        "io_uring is forbidden on this machine: kernel.io_uring_disabled is {0}; \
+         run `sysctl -w kernel.io_uring_disabled=0`{or}",
+        or = if *.0 == 1 { " or add this user's group to kernel.io_uring_group" } else { "" }
+    )]
+    Disabled(u8),
+    /// It was denied by a seccomp profile.
+    #[error(
+        "io_uring is forbidden in this sandbox (EPERM): its seccomp profile must allow \
+         io_uring_setup, io_uring_enter and io_uring_register (Docker and Podman: \
+         --security-opt seccomp=<profile that allows them>; Kubernetes: a Localhost \
+         seccompProfile)"
+    )]
+    Forbidden,
     /// The kernel does not have the system call, or a sandbox hides it.
+    #[error(
+        "io_uring is not available (ENOSYS, kernel {release}): run on Linux 5.15 or newer \
+         built with CONFIG_IO_URING, outside sandboxes that hide it such as gVisor"
+    )]
     Absent {
         /// The kernel's release, as `uname -r` prints it.
         release: String,
     },
     /// io_uring lacks these operations or features.
+    #[error("io_uring of kernel {release} lacks {}: run on Linux 5.15 or newer", missing.join(", "))]
     TooOld {
         /// The kernel's release, as `uname -r` prints it.
         release: String,
@@ -30,11 +44,16 @@ pub enum UringSetupError {
         missing: Vec<&'static str>,
     },
     /// A limit of the process was reached.
+    #[error(
+        "io_uring could not be set up ({error}): raise the limits on locked memory \
+         (ulimit -l) and on open files (ulimit -n)"
+    )]
     Limit {
         /// The error of `io_uring_setup` or of a helper descriptor.
         error: io::Error,
     },
     /// Any other error.
+    #[error("io_uring: {step} failed: {error}")]
     Other {
         /// The failed step.
         step: &'static str,
@@ -42,49 +61,6 @@ pub enum UringSetupError {
         error: io::Error,
     },
 }
-
-impl fmt::Display for UringSetupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Forbidden {
-                sysctl: Some(value @ 1..),
-            } => write!(
-                f,
-                "io_uring is forbidden on this machine: kernel.io_uring_disabled is {value}; \
-                 run `sysctl -w kernel.io_uring_disabled=0`{}",
-                if *value == 1 {
-                    " or add this user's group to kernel.io_uring_group"
-                } else {
-                    ""
-                }
-            ),
-            Self::Forbidden { .. } => f.write_str(
-                "io_uring is forbidden in this sandbox (EPERM): its seccomp profile must allow \
-                 io_uring_setup, io_uring_enter and io_uring_register (Docker and Podman: \
-                 --security-opt seccomp=<profile that allows them>; Kubernetes: a Localhost \
-                 seccompProfile)",
-            ),
-            Self::Absent { release } => write!(
-                f,
-                "io_uring is not available (ENOSYS, kernel {release}): run on Linux 5.15 or newer \
-                 built with CONFIG_IO_URING, outside sandboxes that hide it such as gVisor"
-            ),
-            Self::TooOld { release, missing } => write!(
-                f,
-                "io_uring of kernel {release} lacks {}: run on Linux 5.15 or newer",
-                missing.join(", ")
-            ),
-            Self::Limit { error } => write!(
-                f,
-                "io_uring could not be set up ({error}): raise the limits on locked memory \
-                 (ulimit -l) and on open files (ulimit -n)"
-            ),
-            Self::Other { step, error } => write!(f, "io_uring: {step} failed: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for UringSetupError {}
 
 /// When the kernel runs the final part of an operation (its task work). Deferring it until
 /// completions are requested would break up the chains of `driver/uring/chains`.
@@ -123,11 +99,8 @@ pub(crate) fn set_up(
     set_up_with(best, |task_work| {
         let mut builder = IoUring::<squeue::Entry>::builder();
         builder.setup_clamp().setup_cqsize(completions);
-        match task_work {
-            UringTaskWorkMode::Cooperative => {
-                builder.setup_coop_taskrun().setup_submit_all();
-            }
-            UringTaskWorkMode::Interrupting => {}
+        if task_work == UringTaskWorkMode::Cooperative {
+            builder.setup_coop_taskrun().setup_submit_all();
         }
         builder.build(entries)
     })
@@ -163,31 +136,22 @@ fn set_up_with(
 }
 
 fn check_features(ring: &IoUring, has: impl Fn(u8) -> bool) -> Result<(), UringSetupError> {
-    let mut missing = missing_operations(has);
-    for (has, name) in [
-        (ring.params().is_feature_ext_arg(), "IORING_FEAT_EXT_ARG"),
-        (ring.params().is_feature_nodrop(), "IORING_FEAT_NODROP"),
+    let (mut missing, params) = (missing_operations(has), ring.params());
+    let features = [
+        (params.is_feature_ext_arg(), "IORING_FEAT_EXT_ARG"),
+        (params.is_feature_nodrop(), "IORING_FEAT_NODROP"),
         (
-            ring.params().is_feature_submit_stable(),
+            params.is_feature_submit_stable(),
             "IORING_FEAT_SUBMIT_STABLE",
         ),
-        (
-            ring.params().is_feature_fast_poll(),
-            "IORING_FEAT_FAST_POLL",
-        ),
-    ] {
-        if !has {
-            missing.push(name);
-        }
-    }
+        (params.is_feature_fast_poll(), "IORING_FEAT_FAST_POLL"),
+    ];
+    missing.extend(features.iter().filter(|(has, _)| !has).map(|it| it.1));
     if missing.is_empty() {
-        Ok(())
-    } else {
-        Err(UringSetupError::TooOld {
-            release: kernel_release(),
-            missing,
-        })
+        return Ok(());
     }
+    let release = kernel_release();
+    Err(UringSetupError::TooOld { release, missing })
 }
 
 fn missing_operations(has: impl Fn(u8) -> bool) -> Vec<&'static str> {
@@ -200,7 +164,10 @@ fn missing_operations(has: impl Fn(u8) -> bool) -> Vec<&'static str> {
 
 fn explain(error: io::Error) -> UringSetupError {
     match error.raw_os_error() {
-        Some(libc::EPERM | libc::EACCES) => UringSetupError::Forbidden { sysctl: sysctl() },
+        Some(libc::EPERM | libc::EACCES) => match sysctl() {
+            Some(value @ 1..) => UringSetupError::Disabled(value),
+            _ => UringSetupError::Forbidden,
+        },
         Some(libc::ENOSYS) => UringSetupError::Absent {
             release: kernel_release(),
         },
@@ -254,7 +221,7 @@ mod tests {
                 "{line}"
             );
         }
-        let sysctl = UringSetupError::Forbidden { sysctl: Some(2) }.to_string();
+        let sysctl = UringSetupError::Disabled(2).to_string();
         assert!(
             sysctl.contains("sysctl -w kernel.io_uring_disabled=0"),
             "{sysctl}"
