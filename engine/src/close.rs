@@ -2,7 +2,6 @@
 //!
 //! Blocking: shutdown code and `ring::offload`.
 
-use crate::append::flush::LogFlushScope;
 use crate::append::roll::FinalIndexEntries;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::disk;
@@ -44,11 +43,7 @@ impl Log {
         FinalIndexEntries::of(&self.segments.active).store_blocking(&self.directory)?;
         self.snapshots
             .take(&self.directory, self.log_end, &self.producers)?;
-        if let Some(flush) = self.start_flush(LogFlushScope::WholeLog) {
-            let flushed = flush.run_blocking();
-            self.finish_flush(flushed)
-                .map_err(|error| io::Error::other(error.to_string()))?;
-        }
+        self.flush_blocking().map_err(io::Error::other)?;
         let (times, file) = (
             &self.segments.active.record_times,
             &self.segments.active.file,

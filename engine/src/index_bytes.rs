@@ -134,11 +134,7 @@ pub fn epochs(content: &[u8]) -> Result<Vec<(LeaderEpoch, Offset)>, Damaged> {
         Damaged::Epochs("its entries are out of order".to_owned()),
     )?;
     let epochs = LeaderEpochCache::from_checkpoint(&entries);
-    Ok(epochs
-        .entries()
-        .iter()
-        .map(|it| (it.epoch, it.start_offset))
-        .collect())
+    Ok(epochs.starts().collect())
 }
 
 /// The content of a `leader-epoch-checkpoint`.

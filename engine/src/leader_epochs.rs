@@ -61,15 +61,12 @@ impl LeaderEpochCache {
         offsets: Range<Offset>,
     ) -> bool {
         let before = std::mem::take(self);
-        let known = before.starts.iter().map(|it| (it.epoch, it.start_offset));
-        let (latest, end) = known
-            .clone()
-            .next()
-            .unwrap_or((LeaderEpoch(i32::MAX), offsets.end));
+        let first = before.starts().next();
+        let (latest, end) = first.unwrap_or((LeaderEpoch(i32::MAX), offsets.end));
         let earlier = earlier
             .iter()
             .filter(|(epoch, start)| *epoch <= latest && *start < end);
-        for (epoch, start) in earlier.copied().chain(known) {
+        for (epoch, start) in earlier.copied().chain(before.starts()) {
             self.assign(epoch, start);
         }
         self.truncate_from_start(offsets.start);
@@ -110,6 +107,11 @@ impl LeaderEpochCache {
     /// Every entry, oldest first.
     pub(crate) fn entries(&self) -> &[EpochStart] {
         &self.starts
+    }
+
+    /// The same as pairs.
+    pub(crate) fn starts(&self) -> impl Iterator<Item = (LeaderEpoch, Offset)> {
+        self.starts.iter().map(|it| (it.epoch, it.start_offset))
     }
 
     pub(crate) fn latest(&self) -> Option<LeaderEpoch> {

@@ -26,7 +26,7 @@ use crate::read::cursors::Cursors;
 use crate::segment::active::ActiveSegment;
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::SealedSegment;
-use protocol::ids::{LeaderEpoch, Offset, TimestampMs, Uuid};
+use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs, Uuid};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -372,6 +372,14 @@ impl LogSegments {
         match self.sealed.get(at + 1) {
             Some(next) => Some(next.base_offset),
             None => (at < self.sealed.len()).then_some(self.active.base_offset),
+        }
+    }
+
+    /// The file and the end of the segment at an index; after the sealed ones, of the active one.
+    pub(crate) fn file_blocking(&self, at: usize) -> io::Result<(ring::file::File, Position)> {
+        match self.sealed.get(at) {
+            Some(segment) => Ok((segment.file_blocking()?, segment.end)),
+            None => Ok((self.active.file.shared().clone(), self.active.file.end())),
         }
     }
 

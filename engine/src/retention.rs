@@ -400,10 +400,9 @@ impl PlannedLogRetentionCheck {
 
     /// Base offset of the next segment; for the active one, the log's end.
     fn end_of(&self, at: usize) -> Offset {
-        match self.sealed.get(at + 1) {
-            Some(next) => next.base_offset,
-            None if at < self.sealed.len() => self.active.base_offset,
-            None => self.log_end,
+        match at < self.sealed.len() {
+            true => self.base_of(at + 1),
+            false => self.log_end,
         }
     }
 

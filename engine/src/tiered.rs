@@ -64,10 +64,7 @@ impl Log {
 
     /// The leader epochs with their first offsets, oldest first.
     pub fn epoch_starts(&self) -> impl Iterator<Item = (LeaderEpoch, Offset)> {
-        self.epochs
-            .entries()
-            .iter()
-            .map(|it| (it.epoch, it.start_offset))
+        self.epochs.starts()
     }
 
     /// The segments from the one that contains `from`.
@@ -100,13 +97,13 @@ impl Log {
     /// The header of the last local batch, to compare the log with the store. Blocking, and reads all headers of a segment.
     pub fn last_batch_blocking(&self) -> io::Result<Option<BatchHeader>> {
         self.journaling.write_pending()?;
-        let (active, mut last) = (&self.segments.active.file, None);
-        let (file, end) = match self.segments.sealed.last() {
-            Some(segment) if active.end() == Position::ZERO => {
-                (segment.file_blocking()?, segment.end)
-            }
-            _ => (active.shared().clone(), active.end()),
-        };
+        let is_active_empty = self.segments.active.file.end() == Position::ZERO;
+        let at = self
+            .segments
+            .sealed
+            .len()
+            .saturating_sub(is_active_empty.into());
+        let ((file, end), mut last) = (self.segments.file_blocking(at)?, None);
         find_blocking(file, Position::ZERO..end, |batch| {
             last = batch.header;
             false

@@ -266,41 +266,27 @@ impl Log {
     }
 
     fn reload_producers(&mut self) -> io::Result<()> {
-        let (start, end) = (self.log_start, self.log_end);
+        let (start, end, active) = (self.log_start, self.log_end, &self.segments.active);
+        let (file, snapshots) = (&active.file, &mut self.snapshots);
         if self.producers.iter().len() == 0 {
             self.producers.clear();
-            self.snapshots
-                .remove_where(&self.directory, |at| at > end || at <= start)?;
-            self.snapshots.covered = self.snapshots.offsets.last().copied().unwrap_or(start);
-            return self.snapshots.take(&self.directory, end, &self.producers);
-        }
-        let ActiveSegment {
-            file,
-            producer_states,
-            ..
-        } = &self.segments.active;
-        if let Some(producers) = producer_states.replay(file.shared(), file.end())? {
+            snapshots.remove_where(&self.directory, |at| at > end || at <= start)?;
+        } else if let Some(producers) = active.producer_states.replay(file.shared(), file.end())? {
             self.producers = producers;
-            self.snapshots
-                .remove_where(&self.directory, |at| at > end)?;
-            self.snapshots.covered = self.snapshots.offsets.last().copied().unwrap_or(start);
-            return self.snapshots.take(&self.directory, end, &self.producers);
+            snapshots.remove_where(&self.directory, |at| at > end)?;
+        } else {
+            let replay = ProducerStateRebuildParams {
+                directory: &self.directory,
+                segments: &Vec::from_iter(self.segments_from(Offset(i64::MIN))),
+                log_start: start,
+                log_end: end,
+                rebuild_from: None,
+            };
+            self.producers = replay.load(&mut self.snapshots, false)?;
+            return Ok(());
         }
-        let sealed = self.segments.sealed.iter().map(|s| (s.base_offset, s.end));
-        let active = (
-            self.segments.active.base_offset,
-            self.segments.active.file.end(),
-        );
-        let segments: Vec<_> = sealed.chain([active]).collect();
-        let replay = ProducerStateRebuildParams {
-            directory: &self.directory,
-            segments: &segments,
-            log_start: start,
-            log_end: end,
-            rebuild_from: None,
-        };
-        self.producers = replay.load(&mut self.snapshots, false)?;
-        Ok(())
+        snapshots.covered = snapshots.offsets.last().copied().unwrap_or(start);
+        snapshots.take(&self.directory, end, &self.producers)
     }
 
     pub(crate) fn store_epochs(&mut self) -> io::Result<()> {

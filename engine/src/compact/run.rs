@@ -297,10 +297,9 @@ impl LogCompactionRun {
         let (rules, transactions) = (&work.rules, &mut work.transactions);
         for (at, segment) in group.iter().enumerate() {
             let base = segment.base_offset;
-            let below = match group.get(at + 1) {
-                Some(next) => next.base_offset,
-                None => self.end_of(segment),
-            };
+            // The group has left `segments`.
+            let next = group.get(at + 1).or(self.segments.first());
+            let below = next.map_or(self.cleanable.first_uncleanable, |it| it.base_offset);
             transactions.expect(work.aborted.within(base, base, below));
             let mut kept_bytes = 0;
             let changed = segment.open_blocking(SegmentFileKind::Log, modified)?;
@@ -364,15 +363,6 @@ impl LogCompactionRun {
     /// Waits as long as the rate requires for `bytes`.
     fn throttle(&self, bytes: usize) -> io::Result<()> {
         self.limits.throttle.take(bytes, &self.limits.stop_signal)
-    }
-
-    /// Base offset of the next segment.
-    fn end_of(&self, segment: &SealedSegment) -> Offset {
-        let after = self
-            .segments
-            .partition_point(|s| s.base_offset <= segment.base_offset);
-        let next = self.segments.get(after).map(|next| next.base_offset);
-        next.unwrap_or(self.cleanable.first_uncleanable)
     }
 
     /// Calls `each` with the batches of a segment until it returns `false`. Returns whether it

@@ -8,7 +8,6 @@ use crate::read::batch_walk::find_blocking;
 use crate::segment::scan::SegmentBatchScanner;
 use protocol::batch::BatchView;
 use protocol::ids::{Offset, Position};
-use ring::file::File;
 use std::io;
 use std::ops::ControlFlow;
 
@@ -43,36 +42,23 @@ impl Log {
         each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
     ) -> io::Result<()> {
         self.journaling.write_pending()?;
-        let first = self.segments.floor(from);
-        for segment in self.segments.sealed.iter().skip(first) {
-            let start = segment.floor_position_blocking(from)?;
-            let file = segment.file_blocking()?;
-            if replay_stretch(&file, (start, segment.end), from, each)?.is_break() {
-                return Ok(());
+        let sealed = &self.segments.sealed;
+        for at in self.segments.floor(from)..=sealed.len() {
+            let start = match sealed.get(at) {
+                Some(segment) => segment.floor_position_blocking(from)?,
+                None => start_in_active,
+            };
+            let (file, end) = self.segments.file_blocking(at)?;
+            let first = find_blocking(&file, start..end, |b| b.last_offset >= from)?;
+            let mut scan = SegmentBatchScanner::new(&file, first.map_or(end, |b| b.position), end);
+            let scanned = scan.try_for_each(&mut *each);
+            if scanned
+                .map_err(|it| it.in_file(&path_of(&file)))?
+                .is_break()
+            {
+                break;
             }
         }
-        let active = &self.segments.active;
-        replay_stretch(
-            active.file.shared(),
-            (start_in_active, active.file.end()),
-            from,
-            each,
-        )
-        .map(|_| ())
+        Ok(())
     }
-}
-
-fn replay_stretch(
-    file: &File,
-    (start, end): (Position, Position),
-    from: Offset,
-    each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
-) -> io::Result<ControlFlow<()>> {
-    let first = find_blocking(file, start..end, |b| b.last_offset >= from)?;
-    let Some(first) = first else {
-        return Ok(ControlFlow::Continue(()));
-    };
-    let mut scan = SegmentBatchScanner::new(file, first.position, end);
-    scan.try_for_each(each)
-        .map_err(|error| error.in_file(&path_of(file)))
 }

@@ -191,11 +191,7 @@ impl PlannedCopy {
         }
         let mut own = self.epochs.clone();
         own.truncate_from_start(segment.base_offset);
-        Ok(own
-            .entries()
-            .iter()
-            .map(|it| (it.epoch, it.start_offset))
-            .collect())
+        Ok(own.starts().collect())
     }
 }
 

@@ -52,7 +52,7 @@ impl Log {
 
     /// The epochs of the batches before the first known epoch; none if a batch has an old format.
     fn unlisted_local_epochs(&self) -> io::Result<Vec<(LeaderEpoch, Offset)>> {
-        let (start, active) = (self.local_start_offset(), &self.segments.active);
+        let start = self.local_start_offset();
         let listed = self
             .epoch_starts()
             .next()
@@ -63,10 +63,7 @@ impl Log {
         }
         self.journaling.write_pending()?;
         for at in self.segments.floor(start)..=self.segments.floor(listed) {
-            let (file, end) = match self.segments.sealed.get(at) {
-                Some(segment) => (segment.file_blocking()?, segment.end),
-                None => (active.file.shared().clone(), active.file.end()),
-            };
+            let (file, end) = self.segments.file_blocking(at)?;
             let last = find_blocking(file, Position::ZERO..end, |batch| {
                 let Some(header) = batch.header else {
                     found.clear();
