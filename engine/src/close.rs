@@ -18,10 +18,6 @@ pub struct ClosedLogCheckpoint {
     pub topic_partition: TopicPartition,
     /// Everything below is durable: the log's end.
     pub recovery_point: Offset,
-    /// The log's first offset.
-    pub log_start_offset: Offset,
-    /// Base offset of the first segment: only a log start above it needs a checkpoint.
-    pub first_segment_offset: Offset,
     /// See [`Log::checkpointed_start`].
     pub checkpointed_start: Option<Offset>,
 }
@@ -52,8 +48,6 @@ impl Log {
         Ok(ClosedLogCheckpoint {
             topic_partition: self.topic_partition.clone(),
             recovery_point: self.recovery_point,
-            log_start_offset: self.log_start,
-            first_segment_offset: self.segments.first_base(),
             checkpointed_start: self.checkpointed_start(),
         })
     }

@@ -50,36 +50,20 @@ pub enum CompactionFailureRetryability {
     Uncleanable,
 }
 
-/// The state of a log's compaction.
-#[derive(Debug, Default)]
-pub(crate) struct CleanerCheckpointAndFailedFlag {
-    /// Everything below has been compacted: the cleaner checkpoint.
-    cleaned_to: Option<Offset>,
-    /// Compaction failed and is disabled until the next start.
-    failed: bool,
-}
-
-impl CleanerCheckpointAndFailedFlag {
-    /// The log was truncated to `target`: later records were never compacted.
-    pub(crate) fn forget_from(&mut self, target: Offset) {
-        self.cleaned_to = self.cleaned_to.map(|offset| offset.min(target));
-    }
-}
-
 impl Log {
     /// The end of the compacted part; `None` if it never was.
     pub fn cleaned_to(&self) -> Option<Offset> {
-        self.compaction.cleaned_to
+        self.cleaned_to
     }
 
     /// Sets the end of the compacted part: from the cleaner checkpoint at start-up, or for a copy from its log.
     pub fn set_cleaned_to(&mut self, offset: Option<Offset>) {
-        self.compaction.cleaned_to = offset;
+        self.cleaned_to = offset;
     }
 
     /// Records a finished compaction.
     pub fn finish_compaction(&mut self, cleaned: &CompactionStats) {
-        self.compaction.cleaned_to = Some(cleaned.end.min(self.log_end));
+        self.cleaned_to = Some(cleaned.end.min(self.log_end));
         tracing::info!(
             partition = %self.topic_partition, end = %cleaned.end, keys = cleaned.keys,
             read_bytes = cleaned.read_bytes, kept_bytes = cleaned.kept_bytes, "compacted a log"
@@ -88,7 +72,7 @@ impl Log {
 
     /// Whether compaction has failed, and is disabled for this log until the next start.
     pub fn is_uncleanable(&self) -> bool {
-        self.compaction.failed
+        self.is_uncleanable
     }
 
     /// Decides whether a compaction that failed with `error` can be repeated. If not, it disables
@@ -103,7 +87,7 @@ impl Log {
             %partition, %error,
             "compaction failed; this log will not be compacted until the next start"
         );
-        self.compaction.failed = true;
+        self.is_uncleanable = true;
         CompactionFailureRetryability::Uncleanable
     }
 }

@@ -21,7 +21,6 @@ mod modification_times;
 pub(crate) mod partition_files;
 pub(crate) mod partition_name;
 pub mod preview;
-mod remove_metadata_log;
 pub(crate) mod replica_checkpoint;
 pub(crate) mod run_checkpoint;
 pub(crate) mod scan_partitions;
@@ -319,10 +318,11 @@ impl LogDirectory {
             || checkpoints.cleaned.contains_key(partition)
             || checkpoints.in_doubt;
         let is_start_listed = checkpoints.log_starts.contains_key(partition);
-        let listed = CheckpointedEnd::new(
-            of(&checkpoints.recovery_points),
-            of(&checkpoints.high_watermarks),
-        );
+        let listed = CheckpointedEnd {
+            recovery_point: of(&checkpoints.recovery_points),
+            high_watermark: of(&checkpoints.high_watermarks),
+            may_have_lost_power: false,
+        };
         let is_replica =
             path == self.directory_of(partition) && &*partition.topic != METADATA_TOPIC;
         let checkpointed_end = is_replica.then(|| match &checkpoints.crash {

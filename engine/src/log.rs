@@ -14,7 +14,6 @@ use crate::append::next_segment::NextSegment;
 use crate::append::route::Journaling;
 use crate::append::write_rate::WriteRate;
 use crate::append::{AppendError, AppendRequest};
-use crate::compact::CleanerCheckpointAndFailedFlag;
 use crate::config::LogConfig;
 use crate::direct::Direct;
 use crate::directory::health::LogDirectoryHealth;
@@ -73,7 +72,10 @@ pub struct Log {
     pub(crate) next_segment: Option<NextSegment>,
     pub(crate) flush: UnflushedLogFiles,
     pub(crate) read_cursors: Arc<Cursors>,
-    pub(crate) compaction: CleanerCheckpointAndFailedFlag,
+    /// Everything below has been compacted: the cleaner checkpoint.
+    pub(crate) cleaned_to: Option<Offset>,
+    /// Compaction failed and is disabled until the next start.
+    pub(crate) is_uncleanable: bool,
     /// A timestamp in the future that prevents retention was logged.
     pub(crate) future_reported: Arc<AtomicBool>,
     /// Files that recovery removed from the log.

@@ -155,7 +155,8 @@ impl Log {
         self.log_end = target;
         // The remote segment with the target has records that this log no longer has, and its start is unknown here.
         self.tiered_end = self.tiered_end.filter(|end| *end <= target);
-        self.compaction.forget_from(target);
+        // Later records were never compacted.
+        self.cleaned_to = self.cleaned_to.min(Some(target));
         self.log_start = self.log_start.min(target);
         self.recovery_point = self.recovery_point.min(target);
         self.flush.unsynced.retain(|s| s.base_offset < base);
@@ -192,7 +193,7 @@ impl Log {
         self.store_epochs()?;
         self.log_start = start;
         self.log_end = start;
-        self.compaction.forget_from(start);
+        self.cleaned_to = self.cleaned_to.min(Some(start));
         self.recovery_point = start;
         atomic_file::sync_directory(&self.directory)?;
         Ok(self.removal_of(removed))

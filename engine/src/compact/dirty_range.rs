@@ -37,14 +37,14 @@ pub struct CleanableRange {
 impl Log {
     /// Plans a check; `None` if the log is not to be compacted.
     pub fn check_dirty(&self, high_watermark: Offset) -> Option<PlannedCompactionDirtyRangeCheck> {
-        let wanted = self.config.cleanup.compact && !self.compaction.failed && !self.is_offline();
+        let wanted = self.config.cleanup.compact && !self.is_uncleanable && !self.is_offline();
         wanted.then(|| PlannedCompactionDirtyRangeCheck {
             sealed: self.segments.sealed.clone(),
             active_base: self.segments.active.base_offset,
             log_start: self.log_start,
             log_end: self.log_end,
             last_stable: self.last_stable_offset(high_watermark),
-            cleaned_to: self.compaction.cleaned_to,
+            cleaned_to: self.cleaned_to,
             config: self.config.clone(),
         })
     }

@@ -121,7 +121,7 @@ impl Log {
         limits: CompactionResources,
         now: TimestampMs,
     ) -> Option<LogCompactionRun> {
-        if self.is_offline() || self.compaction.failed {
+        if self.is_offline() || self.is_uncleanable {
             return None;
         }
         let split = self.segments.sealed.iter();

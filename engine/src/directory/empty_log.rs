@@ -2,10 +2,10 @@
 
 use std::io;
 
-use protocol::ids::Offset;
+use protocol::ids::{Offset, PartitionIndex};
 
-use crate::directory::LogDirectory;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
+use crate::directory::{LogDirectory, METADATA_TOPIC};
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName};
@@ -35,5 +35,10 @@ impl LogDirectory {
         disk::rename(&self.directory_of(partition), &renamed)?;
         sync_directory(self.path())?;
         disk::remove_tree(&renamed)
+    }
+
+    /// The same for a broker's copy of the metadata log.
+    pub fn remove_metadata_log(&self) -> io::Result<()> {
+        self.remove_closed_log(&TopicPartition::new(METADATA_TOPIC, PartitionIndex(0)))
     }
 }

@@ -46,16 +46,7 @@ impl Crash {
 }
 
 impl CheckpointedEnd {
-    /// Of the entries that a clean shutdown has written.
-    pub(crate) fn new(recovery_point: Offset, high_watermark: Offset) -> Self {
-        Self {
-            recovery_point,
-            high_watermark,
-            may_have_lost_power: false,
-        }
-    }
-
-    /// What is left of them after a crash, for the log of `partition` in the directory `log`.
+    /// What is left of the entries after a crash, for the log of `partition` in the directory `log`.
     pub(crate) fn after(self, crash: &Crash, partition: &TopicPartition, log: &Path) -> Self {
         let created = modified(&log.join(partition_files::METADATA)).ok();
         let created = created.filter(|_| !crash.deleted.contains(partition));

@@ -315,11 +315,8 @@ fn advancing_the_log_start_truncates_epochs() {
         (Offset(31), Offset(31))
     );
     assert_eq!(log.epochs.entries()[0].start_offset, Offset(31));
-    let closed = log.close().unwrap();
-    assert_eq!(
-        (closed.log_start_offset, closed.first_segment_offset),
-        (Offset(31), Offset(0))
-    );
+    assert_eq!(log.first_segment_offset(), Offset(0));
+    assert_eq!(log.close().unwrap().checkpointed_start, Some(Offset(31)));
     let checkpoint = std::fs::read_to_string(dir.directory.join("leader-epoch-checkpoint"));
     assert_eq!(checkpoint.unwrap(), "0\n2\n1 31\n2 42\n");
 }

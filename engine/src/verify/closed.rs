@@ -3,16 +3,12 @@
 //! Reads go to the device: the page cache could hide its damage, and would lose what consumers need.
 
 use super::indexes::Indexes;
-use super::layout::partitions_in;
 use super::{Event, Finding, Partition, Progress, Reader, Segment};
 use crate::disk;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-/// The directories of a log directory's partitions.
-pub fn partitions(log_dir: &Path) -> io::Result<Vec<PathBuf>> {
-    partitions_in(log_dir)
-}
+pub use super::layout::partitions_in as partitions;
 
 /// All segments of a partition but the active one.
 pub fn segments(partition: &Path) -> io::Result<Vec<Segment>> {

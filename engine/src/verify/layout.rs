@@ -399,7 +399,7 @@ impl Segment {
 }
 
 /// The directories of all logs that are not deleted.
-pub(crate) fn partitions_in(log_dir: &Path) -> io::Result<Vec<PathBuf>> {
+pub fn partitions_in(log_dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = list(log_dir)?;
     paths.retain(|path| {
         let name = TopicPartition::from_directory_name(name_of(path));
