@@ -2,6 +2,7 @@
 
 use crate::disk::atomic_file;
 use crate::disk::error::if_valid;
+use crate::metadata_log_files::quorum_state::numbers;
 use protocol::ids::BrokerEpoch;
 use std::io;
 use std::path::Path;
@@ -12,19 +13,13 @@ pub(crate) fn read(path: &Path) -> io::Result<(bool, Option<BrokerEpoch>)> {
     let Some(text) = if_valid(atomic_file::read(path))?.unwrap_or(Some("?".to_owned())) else {
         return Ok((false, None));
     };
-    let epoch = broker_epoch_in(&text);
+    let epoch = numbers(&text, "brokerEpoch")
+        .first()
+        .copied()
+        .map(BrokerEpoch);
+    // Before Kafka 3.8 the file was empty.
     if epoch.is_none() && !text.is_empty() {
         tracing::warn!(file = %path.display(), "ignoring the broker epoch in a damaged file");
     }
     Ok((true, epoch))
-}
-
-/// The broker epoch in a marker. Before Kafka 3.8 the file was empty.
-fn broker_epoch_in(marker: &str) -> Option<BrokerEpoch> {
-    let (_, value) = marker.split_once("\"brokerEpoch\"")?;
-    let value = value.trim_start().strip_prefix(':')?.trim_start();
-    let end = value
-        .find(|c: char| c != '-' && !c.is_ascii_digit())
-        .unwrap_or(value.len());
-    value[..end].parse().ok().map(BrokerEpoch)
 }

@@ -61,6 +61,11 @@ pub(crate) fn errno(error: &io::Error) -> Option<Errno> {
     Errno::from_io_error(of_system)
 }
 
+/// Whether the process or the system had no descriptor left.
+pub(crate) fn lacks_descriptor(error: &io::Error) -> bool {
+    matches!(errno(error), Some(Errno::MFILE | Errno::NFILE))
+}
+
 /// An error's text with the path, which is added only if missing.
 pub(crate) fn naming<'a>(path: &'a Path, error: &'a io::Error) -> impl std::fmt::Display + 'a {
     let named = DiskError::in_error(error).is_some()

@@ -6,11 +6,10 @@
 pub mod descriptors;
 pub mod space;
 
-use crate::disk::error::{DiskError, errno};
+use crate::disk::error::{DiskError, lacks_descriptor};
 use protocol::topic_name::{
     CLUSTER_METADATA, CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE, TRANSACTION_STATE,
 };
-use rustix::io::Errno;
 use std::cell::Cell;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -70,12 +69,7 @@ pub(super) fn retry<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T>
     let mut pauses = 0;
     loop {
         let error = match call() {
-            Err(error)
-                if space::is_lacking(&error)
-                    || matches!(errno(&error), Some(Errno::MFILE | Errno::NFILE)) =>
-            {
-                error
-            }
+            Err(error) if space::is_lacking(&error) || lacks_descriptor(&error) => error,
             result => return result,
         };
         let (is_essential, is_stopping) = (IS_ESSENTIAL.get(), IS_STOPPING.load(Ordering::Relaxed));

@@ -46,7 +46,7 @@ impl QuorumStateFileContents {
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let version = *numbers(text, "data_version").first()?;
+        let version: i32 = *numbers(text, "data_version").first()?;
         let leader = *numbers(text, "leaderId").first()?;
         let voters = numbers(text, "voterId").into_iter();
         let voted = numbers(text, "votedId")
@@ -92,8 +92,8 @@ impl QuorumStateFileContents {
     }
 }
 
-/// The numbers after each occurrence of a key.
-fn numbers(text: &str, key: &str) -> Vec<i32> {
+/// The numbers after each occurrence of a key in JSON.
+pub(crate) fn numbers<T: std::str::FromStr>(text: &str, key: &str) -> Vec<T> {
     let key = format!("\"{key}\"");
     let behind = text.split(&key).skip(1).filter_map(|rest| {
         let value = rest.trim_start().strip_prefix(':')?.trim_start();

@@ -72,7 +72,6 @@ impl LogLoader {
         let Some((&first, _)) = before.or_else(|| self.segments.first_key_value()) else {
             return Ok(());
         };
-        self.recovered_from = Some(self.recovered_from.map_or(first, |from| from.min(first)));
         self.recover_from(first, SegmentsToRecoverScope::ToLogEnd, point)
     }
 

@@ -7,6 +7,7 @@
 //! are few. Pure.
 
 use crate::producers::entry::{ProducerBatchMetadata, ProducerStateEntry};
+use bytes::Buf;
 use protocol::checksum::crc32c;
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 
@@ -58,15 +59,14 @@ pub(crate) fn decode(
     let Some((head, entries)) = content.split_first_chunk::<HEAD_BYTES>() else {
         return Err(ProducerSnapshotError::Length);
     };
-    let version = i16::from_be_bytes([head[0], head[1]]);
+    let mut head = &head[..];
+    let (version, crc, count) = (head.get_i16(), head.get_u32(), head.get_i32());
     if version != VERSION {
         return Err(ProducerSnapshotError::Version(version));
     }
-    let crc = u32::from_be_bytes([head[2], head[3], head[4], head[5]]);
     if crc != crc32c(&content[CRC_COVERS_FROM..]) {
         return Err(ProducerSnapshotError::Crc);
     }
-    let count = i32::from_be_bytes([head[6], head[7], head[8], head[9]]);
     if i64::from(count) * ENTRY_BYTES as i64 != entries.len() as i64 {
         return Err(ProducerSnapshotError::Length);
     }
@@ -75,25 +75,22 @@ pub(crate) fn decode(
 }
 
 fn decode_entry(bytes: &[u8; ENTRY_BYTES]) -> (ProducerId, ProducerStateEntry) {
-    let i64_at = |at: usize| i64::from_be_bytes(bytes[at..at + 8].try_into().expect("8 bytes"));
-    let i32_at = |at: usize| i32::from_be_bytes(bytes[at..at + 4].try_into().expect("4 bytes"));
-    let last_offset = Offset(i64_at(14));
-    let timestamp = TimestampMs(i64_at(26));
-    let transaction_start = i64_at(38);
-    let mut entry = ProducerStateEntry::UNKNOWN;
-    entry.epoch = ProducerEpoch(i16::from_be_bytes([bytes[8], bytes[9]]));
-    entry.coordinator_epoch = i32_at(34);
-    entry.last_timestamp = timestamp;
-    entry.transaction_start = (transaction_start >= 0).then_some(Offset(transaction_start));
-    if last_offset.0 >= 0 {
-        entry.remember(ProducerBatchMetadata {
-            last_sequence: i32_at(10),
-            last_offset,
-            offset_delta: i32_at(22),
-            timestamp,
-        });
+    let (mut bytes, mut entry) = (&bytes[..], ProducerStateEntry::UNKNOWN);
+    let producer = ProducerId(bytes.get_i64());
+    entry.epoch = ProducerEpoch(bytes.get_i16());
+    let last = ProducerBatchMetadata {
+        last_sequence: bytes.get_i32(),
+        last_offset: Offset(bytes.get_i64()),
+        offset_delta: bytes.get_i32(),
+        timestamp: TimestampMs(bytes.get_i64()),
+    };
+    entry.last_timestamp = last.timestamp;
+    entry.coordinator_epoch = bytes.get_i32();
+    entry.transaction_start = Some(Offset(bytes.get_i64())).filter(|it| it.0 >= 0);
+    if last.last_offset.0 >= 0 {
+        entry.remember(last);
     }
-    (ProducerId(i64_at(0)), entry)
+    (producer, entry)
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@
 //!
 //! Invariant: a lock of a segment is never taken while this module's lock is held.
 
+use crate::disk::error::lacks_descriptor;
 use crate::disk::reserves::descriptors::{self, Use};
 use crate::segment::sealed::SealedSegment;
 use std::collections::VecDeque;
@@ -133,7 +134,7 @@ impl OpenSegmentCache {
         mut open: impl FnMut() -> io::Result<T>,
     ) -> io::Result<T> {
         match open() {
-            Err(error) if out_of_descriptors(&error) => {
+            Err(error) if lacks_descriptor(&error) => {
                 let half = self.lock().len() / 2;
                 self.close_beyond(half);
                 open()
@@ -169,12 +170,6 @@ impl OpenSegmentCache {
     fn lock(&self) -> std::sync::MutexGuard<'_, VecDeque<Weak<SealedSegment>>> {
         self.order.lock().expect("lock poisoned")
     }
-}
-
-fn out_of_descriptors(error: &io::Error) -> bool {
-    use rustix::io::Errno;
-    crate::disk::error::errno(error)
-        .is_some_and(|errno| [Errno::MFILE, Errno::NFILE].contains(&errno))
 }
 
 #[cfg(test)]

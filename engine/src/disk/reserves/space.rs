@@ -124,19 +124,16 @@ fn find(disk: MountedFileSystem) -> Option<Arc<Reserve>> {
 
 fn find_or_add(disk: MountedFileSystem) -> Arc<Reserve> {
     let mut all = RESERVES.lock().expect("lock poisoned");
-    let at = all
-        .iter()
-        .position(|it| it.disk == disk)
-        .unwrap_or(all.len());
-    if at == all.len() {
-        all.push(Arc::new(Reserve {
-            disk,
-            is_full: AtomicBool::new(false),
-            free_eighths: AtomicU64::new(u64::MAX),
-            blocks: Mutex::default(),
-        }));
+    if let Some(known) = all.iter().find(|it| it.disk == disk) {
+        return known.clone();
     }
-    all[at].clone()
+    let reserve = Reserve {
+        disk,
+        is_full: AtomicBool::new(false),
+        free_eighths: AtomicU64::new(u64::MAX),
+        blocks: Mutex::default(),
+    };
+    all.push_mut(Arc::new(reserve)).clone()
 }
 
 impl Reserve {
