@@ -177,14 +177,14 @@ impl IoCompletion {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Debug, Default)]
 enum IoOperationPhase {
     #[default]
     Free,
-    /// In flight, with a waiting future.
-    Waiting,
-    /// Completed, but the future has not taken the result yet.
-    Done,
+    /// In flight, with a waiting future, whose first poll sets the waker.
+    Waiting(Option<Waker>),
+    /// Completed with this result, which the future has not taken yet.
+    Done(i32),
     /// In flight, but the future was dropped.
     Abandoned,
 }
@@ -193,10 +193,6 @@ enum IoOperationPhase {
 struct IoOperationSlot {
     generation: u32,
     phase: IoOperationPhase,
-    /// Valid in phase `Done`.
-    result: i32,
-    /// Waker of the waiting task, set by its first poll.
-    waker: Option<Waker>,
     /// Set unless the slot is free.
     held: Option<IoOperationResources>,
 }
@@ -223,7 +219,7 @@ impl InFlightIoOperations {
             (self.slots.len() - 1) as u32
         });
         let place = &mut self.slots[slot as usize];
-        place.phase = IoOperationPhase::Waiting;
+        place.phase = IoOperationPhase::Waiting(None);
         place.held = Some(held);
         IoOperationKey {
             slot,
@@ -234,55 +230,32 @@ impl InFlightIoOperations {
     /// Records the result of an operation.
     pub(crate) fn complete(&mut self, key: IoOperationKey, result: i32) -> IoCompletionAction {
         let place = self.place(key);
-        match place.phase {
-            IoOperationPhase::Waiting => {
-                place.phase = IoOperationPhase::Done;
-                place.result = result;
-                let waker = place.waker.take();
-                waker.map_or(IoCompletionAction::Nothing, IoCompletionAction::Wake)
-            }
-            IoOperationPhase::Abandoned => {
-                place.result = result;
-                IoCompletionAction::Release(self.release(key))
-            }
-            phase @ (IoOperationPhase::Free | IoOperationPhase::Done) => {
-                panic!("completion of {key:?}, {phase:?}")
-            }
+        match std::mem::replace(&mut place.phase, IoOperationPhase::Done(result)) {
+            IoOperationPhase::Waiting(Some(waker)) => IoCompletionAction::Wake(waker),
+            IoOperationPhase::Waiting(None) => IoCompletionAction::Nothing,
+            IoOperationPhase::Abandoned => IoCompletionAction::Release(self.release(key, result)),
+            phase => panic!("completion of {key:?}, {phase:?}"),
         }
     }
 
     /// Takes the completion if available; otherwise stores `waker`.
     pub(crate) fn take(&mut self, key: IoOperationKey, waker: &Waker) -> Option<IoCompletion> {
-        let place = self.place(key);
-        match place.phase {
-            IoOperationPhase::Waiting => {
-                match &mut place.waker {
-                    Some(stored) => stored.clone_from(waker),
-                    None => place.waker = Some(waker.clone()),
-                }
-                None
-            }
-            IoOperationPhase::Done => Some(self.release(key)),
-            phase @ (IoOperationPhase::Free | IoOperationPhase::Abandoned) => {
-                panic!("poll of {key:?}, {phase:?}")
-            }
+        match &mut self.place(key).phase {
+            IoOperationPhase::Waiting(Some(stored)) => stored.clone_from(waker),
+            IoOperationPhase::Waiting(stored) => *stored = Some(waker.clone()),
+            &mut IoOperationPhase::Done(result) => return Some(self.release(key, result)),
+            phase => panic!("poll of {key:?}, {phase:?}"),
         }
+        None
     }
 
     /// The future was dropped. Returns the completion if available; `None` means that the operation
     /// is still in flight and should be cancelled.
     pub(crate) fn abandon(&mut self, key: IoOperationKey) -> Option<IoCompletion> {
-        let place = self.place(key);
-        match place.phase {
-            IoOperationPhase::Waiting => {
-                place.phase = IoOperationPhase::Abandoned;
-                place.waker = None;
-                None
-            }
-            IoOperationPhase::Done => Some(self.release(key)),
-            phase @ (IoOperationPhase::Free | IoOperationPhase::Abandoned) => {
-                panic!("drop of {key:?}, {phase:?}")
-            }
+        match std::mem::replace(&mut self.place(key).phase, IoOperationPhase::Abandoned) {
+            IoOperationPhase::Waiting(_) => None,
+            IoOperationPhase::Done(result) => Some(self.release(key, result)),
+            phase => panic!("drop of {key:?}, {phase:?}"),
         }
     }
 
@@ -293,7 +266,7 @@ impl InFlightIoOperations {
             .filter(|(_, slot)| {
                 matches!(
                     slot.phase,
-                    IoOperationPhase::Waiting | IoOperationPhase::Abandoned
+                    IoOperationPhase::Waiting(_) | IoOperationPhase::Abandoned
                 )
             })
             .map(|(i, slot)| IoOperationKey {
@@ -315,12 +288,11 @@ impl InFlightIoOperations {
         place
     }
 
-    fn release(&mut self, key: IoOperationKey) -> IoCompletion {
+    fn release(&mut self, key: IoOperationKey, result: i32) -> IoCompletion {
         let place = &mut self.slots[key.slot as usize];
         place.phase = IoOperationPhase::Free;
         place.generation = place.generation.wrapping_add(1);
         let held = place.held.take().expect("a slot in use holds something");
-        let result = place.result;
         self.free.push(key.slot);
         IoCompletion { result, held }
     }
