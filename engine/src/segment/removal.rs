@@ -6,10 +6,13 @@
 //! segments of one log are not deleted concurrently.
 
 use crate::append::reserve_blocks;
+use crate::compact::batch_list;
 use crate::directory::partition_files;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::disk::error::if_found;
+use crate::journal::format::Marker;
+use crate::lost_end;
 use crate::segment::file_name::SegmentFileStage::{Current, Deleted};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, path_at_stage};
 use crate::segment::sealed::SealedSegment;
@@ -154,8 +157,12 @@ fn is_of_log(name: &str) -> bool {
         partition_files::NEXT_EPOCHS,
         partition_files::TIERED,
         partition_files::METADATA,
+        partition_files::INCOMPLETE,
+        batch_list::FILE,
+        lost_end::FILE,
     ]
     .contains(&name)
+        || Marker::parse(name).is_some()
         || SegmentFileName::parse(name).is_some()
 }
 

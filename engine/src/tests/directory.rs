@@ -1,9 +1,13 @@
 //! Log directories: ownership, checkpoints, clean and unclean shutdowns, deletion.
 
 use super::*;
+use crate::compact::batch_list;
 use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
+use crate::directory::partition_files::INCOMPLETE;
 use crate::directory::{CLEAN_SHUTDOWN, shutdown_marker};
 use crate::directory::{LogDirectory, LogDirectoryError, LogLoadOptions};
+use crate::journal::format::{JournalId, Marker};
+use crate::lost_end;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
 const ID: Uuid = Uuid([7; 16]);
@@ -216,6 +220,19 @@ fn deletion_through_a_link_removes_only_log_files() {
         }
         let log = directory.open_log(&tp, config, NOW).unwrap().unwrap();
         assert_eq!(log.log_end_offset(), Offset(1));
+        let marker = Marker {
+            journal: JournalId(1),
+            number: 0,
+            segment: Offset(0),
+        };
+        for own in [
+            batch_list::FILE,
+            lost_end::FILE,
+            INCOMPLETE,
+            &marker.to_string(),
+        ] {
+            std::fs::write(log.directory().join(own), "").unwrap();
+        }
         log.delete().unwrap().run_blocking();
         let names = |path: &str| -> Vec<_> {
             let entries = std::fs::read_dir(at(path)).unwrap();
