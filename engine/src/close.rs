@@ -2,7 +2,6 @@
 //!
 //! Blocking: shutdown code and `ring::offload`.
 
-use crate::append::flush::LogFlushScope;
 use crate::append::roll::FinalIndexEntries;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::disk;
@@ -19,10 +18,6 @@ pub struct ClosedLogCheckpoint {
     pub topic_partition: TopicPartition,
     /// Everything below is durable: the log's end.
     pub recovery_point: Offset,
-    /// The log's first offset.
-    pub log_start_offset: Offset,
-    /// Base offset of the first segment: only a log start above it needs a checkpoint.
-    pub first_segment_offset: Offset,
     /// See [`Log::checkpointed_start`].
     pub checkpointed_start: Option<Offset>,
 }
@@ -44,11 +39,7 @@ impl Log {
         FinalIndexEntries::of(&self.segments.active).store_blocking(&self.directory)?;
         self.snapshots
             .take(&self.directory, self.log_end, &self.producers)?;
-        if let Some(flush) = self.start_flush(LogFlushScope::WholeLog) {
-            let flushed = flush.run_blocking();
-            self.finish_flush(flushed)
-                .map_err(|error| io::Error::other(error.to_string()))?;
-        }
+        self.flush_blocking().map_err(io::Error::other)?;
         let (times, file) = (
             &self.segments.active.record_times,
             &self.segments.active.file,
@@ -57,8 +48,6 @@ impl Log {
         Ok(ClosedLogCheckpoint {
             topic_partition: self.topic_partition.clone(),
             recovery_point: self.recovery_point,
-            log_start_offset: self.log_start,
-            first_segment_offset: self.segments.first_base(),
             checkpointed_start: self.checkpointed_start(),
         })
     }

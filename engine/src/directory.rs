@@ -21,7 +21,6 @@ mod modification_times;
 pub(crate) mod partition_files;
 pub(crate) mod partition_name;
 pub mod preview;
-mod remove_metadata_log;
 pub(crate) mod replica_checkpoint;
 pub(crate) mod run_checkpoint;
 pub(crate) mod scan_partitions;
@@ -32,7 +31,7 @@ pub(crate) mod zookeeper_checkpoint;
 
 use crate::config::LogConfig;
 use crate::directory::health::LogDirectoryHealth;
-use crate::directory::lock::{LogDirectoryLock, LogDirectoryLockError};
+use crate::directory::lock::LogDirectoryLock;
 use crate::directory::meta_properties::MetaProperties;
 use crate::directory::partition_name::TopicPartition;
 use crate::disk;
@@ -169,13 +168,7 @@ impl LogDirectory {
             source,
         };
         disk::make_directories(&path).map_err(io)?;
-        let lock = LogDirectoryLock::take(&path).map_err(|error| match error {
-            LogDirectoryLockError::Held(pid) => LogDirectoryError::InUse {
-                path: path.clone(),
-                pid,
-            },
-            LogDirectoryLockError::Io(source) => io(source),
-        })?;
+        let lock = LogDirectoryLock::take(&path)?;
         let identity = MetaProperties::read(&path).map_err(io)?;
         let read_marker = || shutdown_marker::read(&path.join(CLEAN_SHUTDOWN)).map_err(io);
         if !read_marker()?.0 && space::DiskSpace::of(&path).is_ok_and(|space| space.is_short()) {
@@ -286,38 +279,27 @@ impl LogDirectory {
             }
             created => created.map_err(LogOpenError::at(&path))?,
         }
-        let begun = self.create_files(&path, partition, topic_id, config, now);
-        if begun.is_err() {
-            // Would block the next attempt; it contains no records.
-            partition_files::remove_unfinished(&path);
-        }
-        begun
-    }
-
-    fn create_files(
-        &self,
-        path: &Path,
-        partition: &TopicPartition,
-        topic_id: Uuid,
-        config: Arc<LogConfig>,
-        now: TimestampMs,
-    ) -> Result<Log, LogOpenError> {
-        if !topic_id.is_zero() {
-            partition_files::write_topic_id(path, topic_id).map_err(LogOpenError::at(path))?;
-        }
-        Log::load(LogLoadParams {
-            directory: path.to_owned(),
-            topic_partition: partition.clone(),
-            config,
-            log_start: Offset::ZERO,
-            is_start_listed: false,
-            recovery_point: Offset::ZERO,
-            clean: true,
-            may_have_gaps: false,
-            checkpointed_end: None,
-            now,
-            health: self.health.clone(),
-        })
+        let written = match topic_id.is_zero() {
+            true => Ok(()),
+            false => partition_files::write_topic_id(&path, topic_id),
+        };
+        let created = written.map_err(LogOpenError::at(&path)).and_then(|()| {
+            Log::load(LogLoadParams {
+                directory: path.clone(),
+                topic_partition: partition.clone(),
+                config,
+                log_start: Offset::ZERO,
+                is_start_listed: false,
+                recovery_point: Offset::ZERO,
+                clean: true,
+                may_have_gaps: false,
+                checkpointed_end: None,
+                now,
+                health: self.health.clone(),
+            })
+        });
+        // What is left would block the next attempt; it contains no records.
+        created.inspect_err(|_| partition_files::remove_unfinished(&path))
     }
 
     pub(crate) fn load_log_at(
@@ -336,10 +318,11 @@ impl LogDirectory {
             || checkpoints.cleaned.contains_key(partition)
             || checkpoints.in_doubt;
         let is_start_listed = checkpoints.log_starts.contains_key(partition);
-        let listed = CheckpointedEnd::new(
-            of(&checkpoints.recovery_points),
-            of(&checkpoints.high_watermarks),
-        );
+        let listed = CheckpointedEnd {
+            recovery_point: of(&checkpoints.recovery_points),
+            high_watermark: of(&checkpoints.high_watermarks),
+            may_have_lost_power: false,
+        };
         let is_replica =
             path == self.directory_of(partition) && &*partition.topic != METADATA_TOPIC;
         let checkpointed_end = is_replica.then(|| match &checkpoints.crash {

@@ -14,7 +14,6 @@ use crate::append::next_segment::NextSegment;
 use crate::append::route::Journaling;
 use crate::append::write_rate::WriteRate;
 use crate::append::{AppendError, AppendRequest};
-use crate::compact::CleanerCheckpointAndFailedFlag;
 use crate::config::LogConfig;
 use crate::direct::Direct;
 use crate::directory::health::LogDirectoryHealth;
@@ -26,7 +25,7 @@ use crate::read::cursors::Cursors;
 use crate::segment::active::ActiveSegment;
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::SealedSegment;
-use protocol::ids::{LeaderEpoch, Offset, TimestampMs, Uuid};
+use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs, Uuid};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -73,7 +72,10 @@ pub struct Log {
     pub(crate) next_segment: Option<NextSegment>,
     pub(crate) flush: UnflushedLogFiles,
     pub(crate) read_cursors: Arc<Cursors>,
-    pub(crate) compaction: CleanerCheckpointAndFailedFlag,
+    /// Everything below has been compacted: the cleaner checkpoint.
+    pub(crate) cleaned_to: Option<Offset>,
+    /// Compaction failed and is disabled until the next start.
+    pub(crate) is_uncleanable: bool,
     /// A timestamp in the future that prevents retention was logged.
     pub(crate) future_reported: Arc<AtomicBool>,
     /// Files that recovery removed from the log.
@@ -372,6 +374,14 @@ impl LogSegments {
         match self.sealed.get(at + 1) {
             Some(next) => Some(next.base_offset),
             None => (at < self.sealed.len()).then_some(self.active.base_offset),
+        }
+    }
+
+    /// The file and the end of the segment at an index; after the sealed ones, of the active one.
+    pub(crate) fn file_blocking(&self, at: usize) -> io::Result<(ring::file::File, Position)> {
+        match self.sealed.get(at) {
+            Some(segment) => Ok((segment.file_blocking()?, segment.end)),
+            None => Ok((self.active.file.shared().clone(), self.active.file.end())),
         }
     }
 

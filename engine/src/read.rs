@@ -20,16 +20,16 @@ pub(crate) mod tail;
 pub(crate) mod unsynced;
 
 use crate::disk;
+use crate::disk::error::if_found;
 use crate::index::entry::{IndexedPositionWithOffsetBounds, floor, relative_to_search};
 use crate::index::mapped::MappedIndex;
 use crate::index::repair;
 use crate::journal::attachment::Attachment;
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation};
+use crate::read::batch_walk::BatchLocation;
 use crate::read::cursors::Cursors;
 use crate::read::log_slice::LogSlice;
 use crate::read::search::{BatchSearchResult, find, find_from};
-use crate::segment::active::SegmentSearchStart;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::OffsetIndex;
 use crate::segment::sealed::SealedSegment;
@@ -126,9 +126,10 @@ struct ActiveSegmentReadView {
     offset_index: PathBuf,
     index_in_file: Arc<MappedIndex>,
     index_damaged: Arc<AtomicBool>,
-    start: SegmentSearchStart,
+    /// See [`ActiveSegment::start_of`](crate::segment::active::ActiveSegment::start_of).
+    start: Option<IndexedPositionWithOffsetBounds>,
     /// Where to start looking for the upper bound.
-    bound: SegmentSearchStart,
+    bound: Option<IndexedPositionWithOffsetBounds>,
     /// A batch begins here, at most `bytes_max` after `start`.
     boundary: Option<Position>,
 }
@@ -256,10 +257,7 @@ impl Log {
     fn plan_read(&self, from: LogReadRange) -> PendingLogRead {
         let active = &self.segments.active;
         let start = active.start_of(from.offset);
-        let boundary = match start {
-            SegmentSearchStart::At(floor) => active.boundary_before(from.reach(floor.position)),
-            SegmentSearchStart::InFile => None,
-        };
+        let boundary = start.and_then(|it| active.boundary_before(from.reach(it.position)));
         PendingLogRead {
             from,
             log_end: self.log_end,
@@ -359,8 +357,10 @@ impl PendingLogRead {
                 IndexedPositionWithOffsetBounds::BEGINNING
             }
         };
-        let walk = BatchHeaderWalk::new(repaired.position, view.end);
-        find(&view.file, walk, |b| b.last_offset >= offset).await
+        find(&view.file, repaired.position..view.end, |b| {
+            b.last_offset >= offset
+        })
+        .await
     }
 
     /// The last known batch start at or before `reach`.
@@ -393,7 +393,7 @@ impl PendingLogRead {
             None if offset == self.from.offset => &self.active.start,
             None => &self.active.bound,
         };
-        if let SegmentSearchStart::At(floor) = start {
+        if let Some(floor) = start {
             return Ok(*floor);
         }
         let index = &self.active.index_in_file;
@@ -416,11 +416,8 @@ impl PendingLogRead {
 /// segment, which is slower.
 fn map_index(index: &MappedIndex, path: &Path) -> io::Result<()> {
     index.load();
-    let mapped = match index.map::<crate::index::entry::OffsetIndexEntry>(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        mapped => mapped?,
-    };
-    if mapped.is_none() {
+    let mapped = if_found(index.map::<crate::index::entry::OffsetIndexEntry>(path))?;
+    if mapped.flatten().is_none() {
         tracing::warn!(index = %path.display(), "an index is damaged; reading without it");
         index.set_rebuilt(Vec::new());
     }

@@ -11,22 +11,21 @@ use crate::directory::checkpoint::{EpochStart, EpochsToStore};
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::entry::{
-    IndexEntry, IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, count_while,
-    floor, relative, relative_to_search,
+    IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, entries_while, floor,
+    relative, relative_to_search,
 };
 use crate::index::repair::SegmentReaderForIndexValidation;
 use crate::index::transactions;
 use crate::log::Log;
 use crate::open::active_segment::open_active;
 use crate::producers::load::ProducerStateRebuildParams;
-use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
-use crate::segment::active::{ActiveSegment, SegmentSearchStart};
+use crate::read::batch_walk::{BatchLocation, find_blocking};
+use crate::segment::active::ActiveSegment;
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::{file_name, removal};
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
-use std::fs::OpenOptions;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -156,7 +155,8 @@ impl Log {
         self.log_end = target;
         // The remote segment with the target has records that this log no longer has, and its start is unknown here.
         self.tiered_end = self.tiered_end.filter(|end| *end <= target);
-        self.compaction.forget_from(target);
+        // Later records were never compacted.
+        self.cleaned_to = self.cleaned_to.min(Some(target));
         self.log_start = self.log_start.min(target);
         self.recovery_point = self.recovery_point.min(target);
         self.flush.unsynced.retain(|s| s.base_offset < base);
@@ -193,7 +193,7 @@ impl Log {
         self.store_epochs()?;
         self.log_start = start;
         self.log_end = start;
-        self.compaction.forget_from(start);
+        self.cleaned_to = self.cleaned_to.min(Some(start));
         self.recovery_point = start;
         atomic_file::sync_directory(&self.directory)?;
         Ok(self.removal_of(removed))
@@ -224,16 +224,14 @@ impl Log {
         let times = disk::read(&path(SegmentFileKind::TimeIndex))?;
         let bound = relative_to_search(target, base);
         let log = path(SegmentFileKind::Log);
-        let log = disk::open(OpenOptions::new().read(true).write(true), &log)?;
+        let log = disk::open_to_change(&log)?;
         let first_gone = self.first_batch_from(&log, (base, end), target)?;
         let end = first_gone.map_or(end, |batch| batch.position);
         disk::set_length(&log, u64::from(end.0))?;
         disk::sync_data(&log)?;
-        let kept = count_while::<OffsetIndexEntry>(&offsets, |e| e.relative_offset < bound);
-        let offsets = &offsets[..kept * OffsetIndexEntry::BYTES];
+        let offsets = entries_while::<OffsetIndexEntry>(&offsets, |e| e.relative_offset < bound);
         atomic_file::replace_derived(&path(SegmentFileKind::OffsetIndex), offsets)?;
-        let kept = count_while::<TimeIndexEntry>(&times, |e| e.relative_offset < bound);
-        let times = &times[..kept * TimeIndexEntry::BYTES];
+        let times = entries_while::<TimeIndexEntry>(&times, |e| e.relative_offset < bound);
         atomic_file::replace_derived(&path(SegmentFileKind::TimeIndex), times)?;
         transactions::truncate(&path(SegmentFileKind::TxnIndex), target).map(drop)
     }
@@ -259,56 +257,37 @@ impl Log {
             );
             start = IndexedPositionWithOffsetBounds::BEGINNING;
         }
-        let walk = BatchHeaderWalk::new(start.position, end);
-        find_blocking(log, walk, |b| b.last_offset >= target)
+        find_blocking(log, start.position..end, |b| b.last_offset >= target)
     }
 
     fn reopen(&self, base: Offset, now: TimestampMs) -> io::Result<ActiveSegment> {
         let opened = open_active(&self.directory, base, &self.config, now);
-        match opened.map_err(io::Error::other)? {
-            Some((active, _)) => Ok(active),
-            None => Err(io::Error::other(
-                "the segment is damaged after the truncation",
-            )),
-        }
+        let damaged = || io::Error::other("the segment is damaged after the truncation");
+        Ok(opened?.ok_or_else(damaged)?.0)
     }
 
     fn reload_producers(&mut self) -> io::Result<()> {
-        let (start, end) = (self.log_start, self.log_end);
+        let (start, end, active) = (self.log_start, self.log_end, &self.segments.active);
+        let (file, snapshots) = (&active.file, &mut self.snapshots);
         if self.producers.iter().len() == 0 {
             self.producers.clear();
-            self.snapshots
-                .remove_where(&self.directory, |at| at > end || at <= start)?;
-            self.snapshots.covered = self.snapshots.offsets.last().copied().unwrap_or(start);
-            return self.snapshots.take(&self.directory, end, &self.producers);
-        }
-        let ActiveSegment {
-            file,
-            producer_states,
-            ..
-        } = &self.segments.active;
-        if let Some(producers) = producer_states.replay(file.shared(), file.end())? {
+            snapshots.remove_where(&self.directory, |at| at > end || at <= start)?;
+        } else if let Some(producers) = active.producer_states.replay(file.shared(), file.end())? {
             self.producers = producers;
-            self.snapshots
-                .remove_where(&self.directory, |at| at > end)?;
-            self.snapshots.covered = self.snapshots.offsets.last().copied().unwrap_or(start);
-            return self.snapshots.take(&self.directory, end, &self.producers);
+            snapshots.remove_where(&self.directory, |at| at > end)?;
+        } else {
+            let replay = ProducerStateRebuildParams {
+                directory: &self.directory,
+                segments: &Vec::from_iter(self.segments_from(Offset(i64::MIN))),
+                log_start: start,
+                log_end: end,
+                rebuild_from: None,
+            };
+            self.producers = replay.load(&mut self.snapshots, false)?;
+            return Ok(());
         }
-        let sealed = self.segments.sealed.iter().map(|s| (s.base_offset, s.end));
-        let active = (
-            self.segments.active.base_offset,
-            self.segments.active.file.end(),
-        );
-        let segments: Vec<_> = sealed.chain([active]).collect();
-        let replay = ProducerStateRebuildParams {
-            directory: &self.directory,
-            segments: &segments,
-            log_start: start,
-            log_end: end,
-            rebuild_from: None,
-        };
-        self.producers = replay.load(&mut self.snapshots, false)?;
-        Ok(())
+        snapshots.covered = snapshots.offsets.last().copied().unwrap_or(start);
+        snapshots.take(&self.directory, end, &self.producers)
     }
 
     pub(crate) fn store_epochs(&mut self) -> io::Result<()> {
@@ -330,13 +309,10 @@ impl Log {
 /// Updates the largest timestamp from the batches after the last time index entry.
 fn add_later_timestamps(active: &mut ActiveSegment) -> io::Result<()> {
     let (_, indexed) = active.rule.max_timestamp();
-    let start = match active.start_of(indexed) {
-        SegmentSearchStart::At(floor) => floor.position,
-        SegmentSearchStart::InFile => Position::ZERO,
-    };
+    let floor = active.start_of(indexed);
+    let start = floor.map_or(Position::ZERO, |it| it.position);
     let (rule, base) = (&mut active.rule, active.base_offset);
-    let walk = BatchHeaderWalk::new(start, active.file.end());
-    find_blocking(active.file.shared(), walk, |batch| {
+    find_blocking(active.file.shared(), start..active.file.end(), |batch| {
         if relative(batch.last_offset, base).is_some() {
             rule.add_timestamp(batch.max_timestamp, batch.last_offset);
         }

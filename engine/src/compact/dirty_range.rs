@@ -3,7 +3,7 @@
 
 use crate::config::LogConfig;
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::read::batch_walk::find_blocking;
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::{Offset, Position, TimestampMs};
 use std::io;
@@ -37,14 +37,14 @@ pub struct CleanableRange {
 impl Log {
     /// Plans a check; `None` if the log is not to be compacted.
     pub fn check_dirty(&self, high_watermark: Offset) -> Option<PlannedCompactionDirtyRangeCheck> {
-        let wanted = self.config.cleanup.compact && !self.compaction.failed && !self.is_offline();
+        let wanted = self.config.cleanup.compact && !self.is_uncleanable && !self.is_offline();
         wanted.then(|| PlannedCompactionDirtyRangeCheck {
             sealed: self.segments.sealed.clone(),
             active_base: self.segments.active.base_offset,
             log_start: self.log_start,
             log_end: self.log_end,
             last_stable: self.last_stable_offset(high_watermark),
-            cleaned_to: self.compaction.cleaned_to,
+            cleaned_to: self.cleaned_to,
             config: self.config.clone(),
         })
     }
@@ -112,8 +112,11 @@ impl PlannedCompactionDirtyRangeCheck {
             return Ok(false);
         }
         for segment in &self.sealed[self.floor(first_dirty)..] {
-            let walk = BatchHeaderWalk::new(Position::ZERO, segment.end);
-            let first = find_blocking(segment.file_blocking()?, walk, |_| true)?;
+            let first = find_blocking(
+                segment.file_blocking()?,
+                Position::ZERO..segment.end,
+                |_| true,
+            )?;
             if first.is_some_and(|batch| (1..latest).contains(&batch.max_timestamp.0)) {
                 return Ok(true);
             }

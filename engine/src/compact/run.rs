@@ -14,7 +14,7 @@ use super::filter_records::{
     CompactionBatchFilterOutcome, CompactionRecordRetentionRules, ProducerLastRecord,
 };
 use super::group_segments::groups;
-use super::key_map::{KeyOffsetMap, OffsetMapFull};
+use super::key_map::KeyOffsetMap;
 use super::old_format::{self, CompactionKeepOrRemoveTombstones};
 use super::rewrite::{CleanedSegment, CleanedSegmentWriter, remove_unfinished};
 use super::throttle::{CompactionStopSignal, CompactionThrottler};
@@ -25,13 +25,12 @@ use crate::disk;
 use crate::disk::reserves::space;
 use crate::index::transactions::TxnIndexEntry;
 use crate::log::Log;
-use crate::read::batch_walk::BatchLocation;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind;
-use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, SegmentScanError};
+use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use crate::segment::sealed::{SealedSegment, modified};
-use protocol::batch::BatchView;
 use protocol::ids::{Offset, Position, ProducerId, TimestampMs};
+use protocol::log_entry::BatchOrLegacyMessage;
 use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::path::Path;
@@ -122,7 +121,7 @@ impl Log {
         limits: CompactionResources,
         now: TimestampMs,
     ) -> Option<LogCompactionRun> {
-        if self.is_offline() || self.compaction.failed {
+        if self.is_offline() || self.is_uncleanable {
             return None;
         }
         let split = self.segments.sealed.iter();
@@ -241,17 +240,14 @@ impl LogCompactionRun {
         for (at, segment) in dirty.iter().enumerate() {
             let next = dirty.get(at + 1).map_or(end, |s| s.base_offset);
             let from = segment.floor_position_blocking(first_dirty)?;
-            let whole = self.each_batch(segment, from, |found| match found {
-                ScannedBatchOrLegacyMessage::Batch(batch) => read_batch_keys(
-                    batch,
+            let whole = self.each_batch(segment, from, |found| {
+                read_batch_keys(
+                    found,
                     first_dirty,
                     &mut transactions,
                     &mut keys,
                     &mut scratch,
-                ),
-                ScannedBatchOrLegacyMessage::Legacy(message) => {
-                    read_message_key(message, first_dirty, &mut keys)
-                }
+                )
             })?;
             if !whole {
                 break;
@@ -301,10 +297,9 @@ impl LogCompactionRun {
         let (rules, transactions) = (&work.rules, &mut work.transactions);
         for (at, segment) in group.iter().enumerate() {
             let base = segment.base_offset;
-            let below = match group.get(at + 1) {
-                Some(next) => next.base_offset,
-                None => self.end_of(segment),
-            };
+            // The group has left `segments`.
+            let next = group.get(at + 1).or(self.segments.first());
+            let below = next.map_or(self.cleanable.first_uncleanable, |it| it.base_offset);
             transactions.expect(work.aborted.within(base, base, below));
             let mut kept_bytes = 0;
             let changed = segment.open_blocking(SegmentFileKind::Log, modified)?;
@@ -313,18 +308,17 @@ impl LogCompactionRun {
                 false => CompactionKeepOrRemoveTombstones::Remove,
             };
             self.each_batch(segment, Position::ZERO, |found| {
-                let (kept, bytes) = match found {
-                    ScannedBatchOrLegacyMessage::Batch(batch) => (
-                        rules.retain(batch, transactions, &mut stay_aborted, &mut scratch)?,
-                        batch.bytes,
-                    ),
-                    ScannedBatchOrLegacyMessage::Legacy(message) => {
-                        (rules.retain_legacy(message, tombstones)?, *message)
+                let kept = match found {
+                    BatchOrLegacyMessage::Batch(batch) => {
+                        rules.retain(batch, transactions, &mut stay_aborted, &mut scratch)?
+                    }
+                    BatchOrLegacyMessage::Message(_) => {
+                        rules.retain_legacy(found.bytes(), tombstones)?
                     }
                 };
                 let bytes = match &kept {
                     CompactionBatchFilterOutcome::Nothing => return Ok(true),
-                    CompactionBatchFilterOutcome::Whole => bytes,
+                    CompactionBatchFilterOutcome::Whole => found.bytes(),
                     CompactionBatchFilterOutcome::Rewritten(bytes) => bytes,
                 };
                 kept_bytes += bytes.len();
@@ -371,34 +365,23 @@ impl LogCompactionRun {
         self.limits.throttle.take(bytes, &self.limits.stop_signal)
     }
 
-    /// Base offset of the next segment.
-    fn end_of(&self, segment: &SealedSegment) -> Offset {
-        let after = self
-            .segments
-            .partition_point(|s| s.base_offset <= segment.base_offset);
-        let next = self.segments.get(after).map(|next| next.base_offset);
-        next.unwrap_or(self.cleanable.first_uncleanable)
-    }
-
     /// Calls `each` with the batches of a segment until it returns `false`. Returns whether it
     /// never did.
     fn each_batch(
         &self,
         segment: &Arc<SealedSegment>,
         from: Position,
-        mut each: impl FnMut(&ScannedBatchOrLegacyMessage<'_>) -> io::Result<bool>,
+        mut each: impl FnMut(&BatchOrLegacyMessage<'_>) -> io::Result<bool>,
     ) -> io::Result<bool> {
         let block_bytes = self.limits.io_buffer_bytes / 2;
         let file = segment.file_blocking()?;
         let mut scan =
             SegmentBatchScanner::new(file, from, segment.end).with_block_bytes(block_bytes);
         let mut unthrottled_bytes = 0;
-        let unreadable = |stopped| unreadable(segment, stopped);
+        let unreadable =
+            |error: SegmentScanError| error.in_file(&segment.path(SegmentFileKind::Log));
         while let Some(found) = scan.next_of_any_format().map_err(unreadable)? {
-            unthrottled_bytes += match &found {
-                ScannedBatchOrLegacyMessage::Batch(batch) => batch.bytes.len(),
-                ScannedBatchOrLegacyMessage::Legacy(message) => message.len(),
-            };
+            unthrottled_bytes += found.bytes().len();
             if !each(&found)? {
                 return Ok(false);
             }
@@ -415,55 +398,36 @@ impl LogCompactionRun {
 
 /// Adds a batch's keys to the map. Returns `false` if the map is full.
 fn read_batch_keys(
-    batch: &BatchView<'_>,
+    found: &BatchOrLegacyMessage<'_>,
     first_dirty: Offset,
     transactions: &mut CleanerTransactionTracker,
     keys: &mut KeyOffsetMap,
     scratch: &mut Vec<u8>,
 ) -> io::Result<bool> {
-    if batch.header.attributes.is_control() {
-        transactions.on_control(batch)?;
-    } else if !transactions.on_data(batch) {
-        let records = batch.records_in(scratch, DECOMPRESSED_BYTES_MAX);
-        for record in records.map_err(damaged)? {
-            let record = record.map_err(damaged)?;
-            let Some(key) = record.key.filter(|_| record.offset >= first_dirty) else {
-                continue;
-            };
-            if let Err(OffsetMapFull) = keys.put(key, record.offset) {
+    match found {
+        BatchOrLegacyMessage::Message(_) => {
+            if !old_format::read_key(found.bytes(), first_dirty, keys)? {
                 return Ok(false);
             }
         }
-    }
-    if batch.header.last_offset() >= first_dirty {
-        keys.mark_processed_to(batch.header.last_offset());
-    }
-    Ok(true)
-}
-
-/// The same for a message of format 0 or 1.
-fn read_message_key(
-    message: &[u8],
-    first_dirty: Offset,
-    keys: &mut KeyOffsetMap,
-) -> io::Result<bool> {
-    if !old_format::read_key(message, first_dirty, keys)? {
-        return Ok(false);
-    }
-    let found = BatchLocation::parse(message, Position::ZERO).map_err(io::Error::other)?;
-    if found.last_offset >= first_dirty {
-        keys.mark_processed_to(found.last_offset);
-    }
-    Ok(true)
-}
-
-fn unreadable(segment: &SealedSegment, stopped: SegmentScanError) -> io::Error {
-    match stopped {
-        SegmentScanError::Io(error) => error,
-        SegmentScanError::Damaged(position, error) => {
-            let path = segment.path(SegmentFileKind::Log);
-            let path = path.display();
-            damaged(format!("{path} at position {position}: {error}"))
+        BatchOrLegacyMessage::Batch(batch) if batch.header.attributes.is_control() => {
+            transactions.on_control(batch, &mut Vec::new())?;
+        }
+        BatchOrLegacyMessage::Batch(batch) if transactions.on_data(batch) => {}
+        BatchOrLegacyMessage::Batch(batch) => {
+            let records = batch.records_in(scratch, DECOMPRESSED_BYTES_MAX);
+            for record in records.map_err(damaged)? {
+                let record = record.map_err(damaged)?;
+                let key = record.key.filter(|_| record.offset >= first_dirty);
+                if key.is_some_and(|key| keys.put(key, record.offset).is_err()) {
+                    return Ok(false);
+                }
+            }
         }
     }
+    let last_offset = found.header().last_offset();
+    if last_offset >= first_dirty {
+        keys.mark_processed_to(last_offset);
+    }
+    Ok(true)
 }

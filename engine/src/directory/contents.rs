@@ -6,6 +6,7 @@ use crate::directory::meta_properties::MetaProperties;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::directory::{METADATA_TOPIC, lock, meta_properties};
 use crate::disk;
+use crate::disk::error::if_found;
 use crate::metadata_log_files::integrity::{self, MetadataLogIntegrity};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -42,9 +43,8 @@ pub struct LogDirectoryContentsSummary {
 impl LogDirectoryContentsSummary {
     /// Inspects a path; `None` if it does not exist.
     pub fn read(path: &Path) -> io::Result<Option<Self>> {
-        let names = match names_in(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            listed => listed?,
+        let Some(names) = if_found(names_in(path))? else {
+            return Ok(None);
         };
         let mut partitions = Vec::new();
         for name in names {
@@ -94,8 +94,16 @@ pub(crate) fn names_in(directory: &Path) -> io::Result<Vec<String>> {
         .collect())
 }
 
+/// What the names in a log directory stand for, whether they are directories or not.
+pub(crate) fn partition_names(
+    directory: &Path,
+) -> io::Result<impl Iterator<Item = (TopicPartition, PartitionDirectoryKind)> + use<>> {
+    let names = names_in(directory)?.into_iter();
+    Ok(names.filter_map(|it| TopicPartition::from_directory_name(&it)))
+}
+
 fn metadata_log_files(path: &Path) -> io::Result<MetadataLogPresenceOnDisk> {
-    if !disk::is_directory(&path.join(format!("{METADATA_TOPIC}-0")))? {
+    if !disk::is_directory(&super::preview::metadata_log(path))? {
         return Ok(MetadataLogPresenceOnDisk::None);
     }
     Ok(match integrity::check(path)? {

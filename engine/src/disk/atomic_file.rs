@@ -4,13 +4,31 @@
 //! Blocking system calls: for start-up and `ring::offload`.
 
 use crate::disk;
-use crate::disk::error::invalid_file;
+use crate::disk::error::{if_found, invalid_file};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::path::Path;
+use std::str::FromStr;
 
 /// Suffix of the temporary file.
 pub(crate) const BESIDE: &str = ".tmp";
+
+/// The values of a file in the format of Java's properties.
+pub(crate) struct Properties(BTreeMap<String, String>);
+
+impl Properties {
+    /// `None` if the file does not exist. A malformed one has no values.
+    pub(crate) fn read(path: &Path) -> io::Result<Option<Self>> {
+        let parse = |bytes: Vec<u8>| text::properties::parse(&bytes).unwrap_or_default();
+        Ok(read_bytes(path)?.map(parse).map(Self))
+    }
+
+    /// `None` if the value is missing or malformed.
+    pub(crate) fn get<T: FromStr>(&self, key: &str) -> Option<T> {
+        self.0.get(key)?.trim().parse().ok()
+    }
+}
 
 /// Replaces the file at `path` so that after a crash it has either the old or the new content.
 pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
@@ -66,10 +84,7 @@ pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
 
 /// The file's content; `None` if it does not exist.
 pub(crate) fn read_bytes(path: &Path) -> io::Result<Option<Vec<u8>>> {
-    match disk::read(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        content => content.map(Some),
-    }
+    if_found(disk::read(path))
 }
 
 /// The file's text, without the byte-order mark that editors may add.
@@ -85,10 +100,7 @@ pub(crate) fn read(path: &Path) -> io::Result<Option<String>> {
 
 /// Removes a file if it exists.
 pub(crate) fn remove(path: &Path) -> io::Result<()> {
-    match disk::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
+    if_found(disk::remove_file(path)).map(drop)
 }
 
 #[cfg(test)]

@@ -23,16 +23,19 @@ pub struct DiskError {
 
 impl DiskError {
     /// Adds the operation and a path to an error.
-    pub(crate) fn at(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> io::Error {
-        move |source| Self::wrap(operation, path.to_owned(), source)
+    pub(crate) fn at<E: Into<io::Error>>(
+        operation: &'static str,
+        path: &Path,
+    ) -> impl FnOnce(E) -> io::Error {
+        move |source| Self::wrap(operation, path.to_owned(), source.into())
     }
 
     /// Adds the operation and an open file's path to an error.
-    pub(crate) fn of(
+    pub(crate) fn of<E: Into<io::Error>>(
         operation: &'static str,
         file: impl AsFd,
-    ) -> impl FnOnce(io::Error) -> io::Error {
-        move |source| Self::wrap(operation, path_of(file), source)
+    ) -> impl FnOnce(E) -> io::Error {
+        move |source| Self::wrap(operation, path_of(file), source.into())
     }
 
     fn wrap(operation: &'static str, path: PathBuf, source: io::Error) -> io::Error {
@@ -58,6 +61,11 @@ pub(crate) fn errno(error: &io::Error) -> Option<Errno> {
     Errno::from_io_error(of_system)
 }
 
+/// Whether the process or the system had no descriptor left.
+pub(crate) fn lacks_descriptor(error: &io::Error) -> bool {
+    matches!(errno(error), Some(Errno::MFILE | Errno::NFILE))
+}
+
 /// An error's text with the path, which is added only if missing.
 pub(crate) fn naming<'a>(path: &'a Path, error: &'a io::Error) -> impl std::fmt::Display + 'a {
     let named = DiskError::in_error(error).is_some()
@@ -76,6 +84,23 @@ pub(crate) fn path_of(file: impl AsFd) -> PathBuf {
 pub(crate) fn invalid_file(path: &Path, what: impl std::fmt::Display) -> io::Error {
     let text = format!("{}: {what}", path.display());
     io::Error::new(io::ErrorKind::InvalidData, text)
+}
+
+/// `None` if the file or directory does not exist.
+pub(crate) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    unless(io::ErrorKind::NotFound, result)
+}
+
+/// `None` if the content of the file is damaged. A failed read stays an error.
+pub(crate) fn if_valid<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    unless(io::ErrorKind::InvalidData, result)
+}
+
+fn unless<T>(kind: io::ErrorKind, result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == kind => Ok(None),
+        result => result.map(Some),
+    }
 }
 
 #[cfg(test)]

@@ -9,13 +9,14 @@
 //! beginning of the segment.
 
 use crate::disk;
+use crate::disk::error::if_valid;
 use crate::index::entry::{
-    IndexEntry, IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, is_valid,
-    relative,
+    IndexEntry, IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, floor_time,
+    is_valid, last, relative,
 };
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndexEntries;
-use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
+use crate::read::batch_walk::{BatchLocation, find_blocking};
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use crate::segment::sealed::SealedSegment;
@@ -81,21 +82,15 @@ impl<F: AsFd> SegmentReaderForIndexValidation<F> {
             return Ok(true);
         }
         let mut first = None;
-        let walk = BatchHeaderWalk::new(floor.position, self.end);
-        let walked = find_blocking(&self.file, walk, |batch| {
+        let walked = find_blocking(&self.file, floor.position..self.end, |batch| {
             let is_second = first.is_some();
             first.get_or_insert(*batch);
             // Arbitrary data often looks like a message of an old format, but rarely two messages
             // in a row.
             is_second || batch.header.is_some()
         });
-        match walked {
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(false),
-            Err(error) => Err(error),
-            Ok(_) => {
-                Ok(first.is_some_and(|b| floor.is_confirmed_by(b.last_offset, self.base_offset)))
-            }
-        }
+        let first = if_valid(walked)?.and(first);
+        Ok(first.is_some_and(|b| floor.is_confirmed_by(b.last_offset, self.base_offset)))
     }
 
     /// Whether the batch with a time entry's offset has its timestamp; `start` is at or before it.
@@ -105,31 +100,18 @@ impl<F: AsFd> SegmentReaderForIndexValidation<F> {
         start: Position,
     ) -> io::Result<bool> {
         let offset = self.base_offset + i64::from(entry.relative_offset);
-        let found = self.find(start, |b| b.last_offset >= offset)?;
-        Ok(found.is_some_and(|b| {
+        let found = find_blocking(&self.file, start..self.end, |b| b.last_offset >= offset);
+        Ok(if_valid(found)?.flatten().is_some_and(|b| {
             let begins = b.header.map_or(b.last_offset, |header| header.base_offset);
             // For old formats, the start of a message set is unknown.
             (begins <= offset || b.header.is_none()) && b.max_timestamp == entry.timestamp
         }))
     }
 
-    /// The first batch from a position on that `wanted` accepts.
-    fn find(
-        &self,
-        from: Position,
-        wanted: impl FnMut(&BatchLocation) -> bool,
-    ) -> io::Result<Option<BatchLocation>> {
-        match find_blocking(&self.file, BatchHeaderWalk::new(from, self.end), wanted) {
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(None),
-            found => found,
-        }
-    }
-
     /// Builds the content of both indexes from the batch headers.
     pub(crate) fn build(&self, index_interval_bytes: u32) -> io::Result<OffsetAndTimeIndexBuilder> {
         let mut indexes = OffsetAndTimeIndexBuilder::new(self.base_offset, index_interval_bytes);
-        let walk = BatchHeaderWalk::new(Position::ZERO, self.end);
-        let misplaced = find_blocking(&self.file, walk, |batch| {
+        let misplaced = find_blocking(&self.file, Position::ZERO..self.end, |batch| {
             if relative(batch.last_offset, self.base_offset).is_none() {
                 return true;
             }
@@ -201,18 +183,14 @@ impl SealedSegment {
         self: &Arc<Self>,
         target: TimestampMs,
     ) -> io::Result<Option<Offset>> {
-        let entry =
-            self.checked_time_blocking(|times| crate::index::entry::floor_time(times, target))?;
+        let entry = self.checked_time_blocking(|times| floor_time(times, target))?;
         Ok(entry.map(|e| self.base_offset + i64::from(e.relative_offset)))
     }
 
     /// The largest timestamp of the segment's records, from the last time entry; none if the index
     /// is empty.
     pub(crate) fn max_timestamp_blocking(self: &Arc<Self>) -> io::Result<TimestampMs> {
-        let last = self.checked_time_blocking(|times| {
-            let last = times.len().checked_sub(TimeIndexEntry::BYTES)?;
-            Some(TimeIndexEntry::decode(&times[last..]))
-        })?;
+        let last = self.checked_time_blocking(last)?;
         Ok(last.map_or(TimestampMs::NONE, |last| last.timestamp))
     }
 
@@ -239,7 +217,7 @@ impl SealedSegment {
 
     /// Logs the damage and rebuilds both indexes. Returns false if that is impossible.
     fn repair_blocking(self: &Arc<Self>, kind: SegmentFileKind, what: &str) -> io::Result<bool> {
-        if self.is_beyond_repair() {
+        if self.is_beyond_repair.load(Ordering::Relaxed) {
             return Ok(false);
         }
         let index = self.path(kind);
@@ -248,7 +226,7 @@ impl SealedSegment {
             Ok(_) => Ok(true),
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 tracing::warn!(%error, "cannot rebuild an index: its segment is damaged; reading without it");
-                self.set_beyond_repair();
+                self.is_beyond_repair.store(true, Ordering::Relaxed);
                 Ok(false)
             }
             Err(error) => Err(error),

@@ -13,12 +13,13 @@ pub(crate) use found::{has_journal, has_journals, markers_in};
 
 use super::Durability;
 use super::format::Entry;
+use crate::directory::lock::LogDirectoryLock;
 use crate::directory::meta_properties::{self, JournalMark, MetaProperties};
 use crate::directory::partition_files::INCOMPLETE;
 use crate::directory::{CLEAN_SHUTDOWN, RECOVERY_POINTS, checkpoint};
 use crate::disk::atomic_file;
+use crate::disk::error::if_valid;
 use crate::lost_end::{self, LostEnd};
-use crate::repair::Lock;
 use crate::segment::file_name::SegmentFileName;
 use crate::verify::Offsets;
 use crate::verify::layout::{name_of, refusal};
@@ -127,7 +128,7 @@ pub fn unmark_offline(directory: &Path) -> io::Result<()> {
 }
 
 fn change_offline<T>(directory: &Path, change: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-    let _lock = Lock::take(directory, directory)?;
+    let _lock = LogDirectoryLock::take_offline(directory, directory)?;
     let files = [meta_properties::FILE, RECOVERY_POINTS].map(|it| directory.join(it));
     let before = files.each_ref().map(|it| disk::metadata(it));
     let changed = change();
@@ -451,11 +452,8 @@ fn sync_segments(directory: &Path, marked: &[Marked]) -> io::Result<()> {
 /// Recovery checks no CRC below a recovery point, which may have relied on a journal. That point also shows what existed.
 fn lower_recovery_points(directory: &Path, losses: &mut [Loss]) -> io::Result<()> {
     let path = directory.join(RECOVERY_POINTS);
-    let mut points = match checkpoint::read_offsets(&path) {
-        // A start ignores it.
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => return Ok(()),
-        points => points?,
-    };
+    // A start ignores a damaged checkpoint.
+    let mut points = if_valid(checkpoint::read_offsets(&path))?.unwrap_or_default();
     let mut is_changed = false;
     for loss in losses {
         if let Some((partition, _)) = TopicPartition::from_directory_name(name_of(&loss.path))

@@ -5,7 +5,7 @@
 //! after the creation, so they also do not count while the deleted log's directory exists.
 
 use super::power_loss;
-use crate::directory::contents::names_in;
+use crate::directory::contents::partition_names;
 use crate::directory::{HIGH_WATERMARKS, RECOVERY_POINTS, partition_files};
 use crate::segment::sealed::modified;
 use crate::{PartitionDirectoryKind, TopicPartition};
@@ -34,9 +34,7 @@ pub(crate) struct Crash {
 
 impl Crash {
     pub(crate) fn of(log_dir: &Path) -> io::Result<Self> {
-        let names = names_in(log_dir)?;
-        let logs = names.iter();
-        let logs = logs.filter_map(|it| TopicPartition::from_directory_name(it));
+        let logs = partition_names(log_dir)?;
         let deleted = logs.filter(|(_, kind)| *kind == PartitionDirectoryKind::Deleted);
         Ok(Self {
             recovery_points_at: modified(&log_dir.join(RECOVERY_POINTS)).ok(),
@@ -48,16 +46,7 @@ impl Crash {
 }
 
 impl CheckpointedEnd {
-    /// Of the entries that a clean shutdown has written.
-    pub(crate) fn new(recovery_point: Offset, high_watermark: Offset) -> Self {
-        Self {
-            recovery_point,
-            high_watermark,
-            may_have_lost_power: false,
-        }
-    }
-
-    /// What is left of them after a crash, for the log of `partition` in the directory `log`.
+    /// What is left of the entries after a crash, for the log of `partition` in the directory `log`.
     pub(crate) fn after(self, crash: &Crash, partition: &TopicPartition, log: &Path) -> Self {
         let created = modified(&log.join(partition_files::METADATA)).ok();
         let created = created.filter(|_| !crash.deleted.contains(partition));

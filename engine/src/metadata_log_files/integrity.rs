@@ -5,16 +5,18 @@
 //! last write: its end is missing, or blocks of it are zeroes. Whatever else is missing or damaged had
 //! been stored durably. Blocking; only reads.
 
+use crate::directory::preview::metadata_log;
 use crate::directory::{METADATA_TOPIC, RECOVERY_POINTS, checkpoint};
 use crate::disk;
-use crate::metadata_log_files::snapshot::MetadataSnapshotId;
-use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
+use crate::disk::error::if_valid;
+use crate::metadata_log_files::snapshot;
+use crate::open::leftover_files;
 use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader, BatchView, LOG_OVERHEAD};
 use protocol::ids::{Offset, Position};
-use std::fs::OpenOptions;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::ops::ControlFlow;
+use std::path::Path;
 
 /// A disk writes blocks of this size or a multiple of it.
 const BLOCK_BYTES: usize = 512;
@@ -32,23 +34,12 @@ pub(crate) enum MetadataLogIntegrity {
 
 /// Checks the metadata log of a log directory.
 pub(crate) fn check(log_directory: &Path) -> io::Result<MetadataLogIntegrity> {
-    let directory = log_directory.join(format!("{METADATA_TOPIC}-0"));
-    let mut segments: Vec<(Offset, PathBuf)> = Vec::new();
-    let mut snapshot = None;
-    for entry in disk::list(&directory)? {
-        let name = entry.file_name();
-        let name = name.to_str().unwrap_or_default();
-        if let Some((id, ".checkpoint")) = MetadataSnapshotId::parse(name) {
-            snapshot = snapshot.max(Some(id.offset));
-        }
-        if let Some(file) = SegmentFileName::parse(name)
-            && file.kind == SegmentFileKind::Log
-            && file.stage == SegmentFileStage::Current
-        {
-            segments.push((file.base_offset, entry.path()));
-        }
-    }
-    segments.sort();
+    let directory = metadata_log(log_directory);
+    let segments = leftover_files::segments(&directory)?;
+    let snapshot = snapshot::complete(&directory)?
+        .iter()
+        .map(|it| it.offset)
+        .max();
     // The snapshot has what is before it.
     let first = segments.partition_point(|(base, _)| Some(*base) <= snapshot);
     let mut end = snapshot;
@@ -82,11 +73,8 @@ pub(crate) fn check(log_directory: &Path) -> io::Result<MetadataLogIntegrity> {
 /// Records up to here were synced.
 fn known_end(log_directory: &Path) -> io::Result<Offset> {
     let points = checkpoint::read_offsets(&log_directory.join(RECOVERY_POINTS));
-    let points = match points {
-        // A damaged checkpoint says nothing.
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => return Ok(Offset::ZERO),
-        points => points?,
-    };
+    // A damaged checkpoint says nothing.
+    let points = if_valid(points)?.unwrap_or_default();
     let metadata = points
         .iter()
         .find(|(partition, _)| &*partition.topic == METADATA_TOPIC);
@@ -104,7 +92,7 @@ struct ValidSegmentPrefix {
 
 /// Reads a segment up to the first invalid batch. The error says that valid batches follow it.
 fn scan(path: &Path, base: Offset) -> io::Result<Result<ValidSegmentPrefix, String>> {
-    let file = disk::open(OpenOptions::new().read(true), path)?;
+    let file = disk::open_to_read(path)?;
     let length = u32::try_from(disk::length(&file)?).unwrap_or(u32::MAX);
     let mut scan = SegmentBatchScanner::new(&file, Position::ZERO, Position(length));
     let mut valid = ValidSegmentPrefix {
@@ -112,16 +100,15 @@ fn scan(path: &Path, base: Offset) -> io::Result<Result<ValidSegmentPrefix, Stri
         end: base,
         ends_with_zeroes: true,
     };
-    loop {
-        match scan.next() {
-            Ok(Some((at, batch))) => {
-                valid.bytes = at.0 + batch.header.size() as u32;
-                valid.end = batch.header.next_offset();
-            }
-            Ok(None) => return Ok(Ok(valid)),
-            Err(SegmentScanError::Io(error)) => return Err(error),
-            Err(SegmentScanError::Damaged(..)) => break,
-        }
+    let scanned = scan.try_for_each(|batch| {
+        valid.end = batch.header.next_offset();
+        ControlFlow::Continue(())
+    });
+    valid.bytes = scan.position().0;
+    match scanned {
+        Ok(_) => return Ok(Ok(valid)),
+        Err(SegmentScanError::Io(error)) => return Err(error),
+        Err(SegmentScanError::Damaged(..)) => {}
     }
     let mut rest = vec![0; (length - valid.bytes) as usize];
     disk::read_exact_at(&file, &mut rest, u64::from(valid.bytes))?;

@@ -4,10 +4,11 @@
 //! a temporary file, synced and renamed, so a file with the final name is complete. Blocking: for
 //! start-up and `ring::offload`.
 
+use crate::directory::contents::names_in;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::disk::atomic_file::sync_directory;
-use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
+use crate::segment::scan::SegmentBatchScanner;
 use protocol::batch::BatchView;
 use protocol::ids::{LeaderEpoch, Offset, Position};
 use std::io;
@@ -72,6 +73,18 @@ pub fn list(directory: &Path) -> io::Result<Vec<MetadataSnapshotId>> {
     Ok(found)
 }
 
+/// The complete snapshots, in any order. Changes no file.
+pub(crate) fn complete(directory: &Path) -> io::Result<Vec<MetadataSnapshotId>> {
+    let id = |name: String| {
+        Some(
+            MetadataSnapshotId::parse(&name)
+                .filter(|it| it.1 == SUFFIX)?
+                .0,
+        )
+    };
+    Ok(names_in(directory)?.into_iter().filter_map(id).collect())
+}
+
 /// Writes a durable snapshot. The file is read-only, as in Kafka.
 pub fn write(directory: &Path, id: MetadataSnapshotId, batches: &[u8]) -> io::Result<()> {
     let partial = id.path(directory, PARTIAL_SUFFIX);
@@ -129,19 +142,8 @@ pub fn read_file(
     let file = disk::open_to_read(path)?;
     let end = u32::try_from(disk::length(&file)?).map_err(io::Error::other)?;
     let mut scan = SegmentBatchScanner::new(&file, Position::ZERO, Position(end));
-    loop {
-        match scan.next() {
-            Ok(Some((_, batch))) if each(&batch).is_break() => return Ok(()),
-            Ok(Some(_)) => {}
-            Ok(None) => return Ok(()),
-            Err(SegmentScanError::Io(error)) => return Err(error),
-            Err(SegmentScanError::Damaged(position, why)) => {
-                let path = path.display();
-                let text = format!("{path}: invalid batch at position {position}: {why}");
-                return Err(io::Error::new(io::ErrorKind::InvalidData, text));
-            }
-        }
-    }
+    let scanned = scan.try_for_each(each);
+    scanned.map(drop).map_err(|error| error.in_file(path))
 }
 
 /// Removes a snapshot.

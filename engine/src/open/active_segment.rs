@@ -2,16 +2,13 @@
 
 use crate::config::LogConfig;
 use crate::disk;
+use crate::disk::error::if_found;
 use crate::index::active::ActiveSegmentIndex;
 use crate::index::entry::{OffsetIndexEntry, floor_position};
 use crate::index::indexing_rule::SegmentIndexer;
 use crate::index::mapped::MappedIndex;
 use crate::index::repair::SegmentReaderForIndexValidation;
-use crate::open::error::LogOpenError;
-use crate::producers::recent::RecentProducerStates;
-use crate::read::recent_batches::RecentBatches;
-use crate::read::tail::Tail;
-use crate::segment::active::{ActiveSegment, SegmentRollAgeState, SegmentSearchStart};
+use crate::segment::active::ActiveSegment;
 use crate::segment::active_file::ActiveFile;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind;
@@ -19,7 +16,6 @@ use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex, TxnInde
 use crate::segment::last_batch::{first_timestamp, last_batch};
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
-use std::fs::OpenOptions;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -34,13 +30,11 @@ pub(super) fn last_time_entry_matches(
     };
     let offset = active.base_offset + i64::from(last.relative_offset);
     let start = match active.start_of(offset) {
-        SegmentSearchStart::At(floor) => floor.position,
-        SegmentSearchStart::InFile => {
-            match active.index_in_file.map::<OffsetIndexEntry>(offset_index)? {
-                Some(entries) => entries.read(|e| floor_position(e, last.relative_offset))?,
-                None => return Ok(false),
-            }
-        }
+        Some(floor) => floor.position,
+        None => match active.index_in_file.map::<OffsetIndexEntry>(offset_index)? {
+            Some(entries) => entries.read(|e| floor_position(e, last.relative_offset))?,
+            None => return Ok(false),
+        },
     };
     let batches = SegmentReaderForIndexValidation {
         file: active.file.shared(),
@@ -57,12 +51,9 @@ pub(crate) fn open_active(
     base: Offset,
     config: &LogConfig,
     now: TimestampMs,
-) -> Result<Option<(ActiveSegment, Offset)>, LogOpenError> {
+) -> io::Result<Option<(ActiveSegment, Offset)>> {
     let path = file_name::path(directory, base, SegmentFileKind::Log);
-    let read_index = |kind| {
-        let path = file_name::path(directory, base, kind);
-        disk::read(&path).map_err(LogOpenError::at(&path))
-    };
+    let read_index = |kind| disk::read(&file_name::path(directory, base, kind));
     let bytes_max = config.index_bytes_max;
     let offsets = read_index(OffsetIndex)?;
     let times = read_index(TimeIndex)?;
@@ -71,48 +62,33 @@ pub(crate) fn open_active(
     let Some((offset_index, time_index)) = indexes else {
         return Ok(None);
     };
-    let file = disk::open(OpenOptions::new().read(true).write(true), &path)
-        .map_err(LogOpenError::at(&path))?;
-    let length = disk::length(&file).map_err(LogOpenError::at(&path))?;
+    let file = disk::open_to_change(&path)?;
+    let length = disk::length(&file)?;
     let Ok(length) = u32::try_from(length) else {
         return Ok(None);
     };
     let newest = offset_index.last();
-    let Some(last) =
-        last_batch(&file, newest, base, Position(length)).map_err(LogOpenError::at(&path))?
-    else {
+    let Some(last) = last_batch(&file, newest, base, Position(length))? else {
         return Ok(None);
     };
     let txn_index = file_name::path(directory, base, TxnIndex);
     // Treating an unreadable index as empty would expose aborted records.
-    let txn_index_bytes = match disk::metadata(&txn_index) {
-        Ok(found) => found.len() as usize,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
-        Err(error) => return Err(LogOpenError::at(&txn_index)(error)),
-    };
-    let first = first_timestamp(&file, Position(length)).map_err(LogOpenError::at(&path))?;
+    let txn_index_bytes = if_found(disk::metadata(&txn_index))?.map_or(0, |it| it.len() as usize);
+    let first = first_timestamp(&file, Position(length))?;
     let rule = SegmentIndexer::new(base, config.index_interval_bytes).resume(time_index.last());
-    let active = ActiveSegment {
-        base_offset: base,
-        file: ActiveFile::new(File::from_std(file), Position(length)),
+    let (file, end) = (File::from_std(file), Position(length));
+    let mut active = ActiveSegment {
+        file: ActiveFile::new(file.clone(), end),
         index_in_file: Arc::new(MappedIndex::new(offset_index.bytes_only_in_file())),
-        index_damaged: Arc::default(),
-        record_times: Arc::default(),
         offset_index,
         time_index,
         rule,
-        age: SegmentRollAgeState {
-            first_timestamp: first,
-            ..SegmentRollAgeState::new(now, config)
-        },
         txn_index_bytes,
-        tail: Tail::default(),
-        producer_states: RecentProducerStates::new(config),
-        recent: RecentBatches::default(),
+        ..ActiveSegment::new(base, file.clone(), now, config)
     };
+    active.age.first_timestamp = first;
     let tail = newest.map_or(Position::ZERO, |entry| entry.position);
-    let file = &active.file;
-    (active.record_times).add_stored(|| Ok(file.shared().clone()), tail..file.end());
+    active.record_times.add_stored(|| Ok(file), tail..end);
     let next = last.map_or(base, |batch| batch.last_offset.next());
     Ok(Some((active, next)))
 }

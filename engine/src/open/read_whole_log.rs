@@ -2,14 +2,12 @@
 //!
 //! Blocking.
 
-use crate::disk;
+use crate::disk::error::path_of;
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
-use crate::segment::active::SegmentSearchStart;
-use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
+use crate::read::batch_walk::find_blocking;
+use crate::segment::scan::SegmentBatchScanner;
 use protocol::batch::BatchView;
 use protocol::ids::{Offset, Position};
-use ring::file::File;
 use std::io;
 use std::ops::ControlFlow;
 
@@ -32,10 +30,8 @@ impl Log {
         each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
     ) -> io::Result<()> {
         let active = &self.segments.active;
-        let start = match (from > active.base_offset).then(|| active.start_of(from)) {
-            Some(SegmentSearchStart::At(floor)) => floor.position,
-            Some(SegmentSearchStart::InFile) | None => Position::ZERO,
-        };
+        let floor = active.start_of(from).filter(|_| from > active.base_offset);
+        let start = floor.map_or(Position::ZERO, |it| it.position);
         self.replay_with_active_from(from, start, each)
     }
 
@@ -46,48 +42,23 @@ impl Log {
         each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
     ) -> io::Result<()> {
         self.journaling.write_pending()?;
-        let first = self.segments.floor(from);
-        for segment in self.segments.sealed.iter().skip(first) {
-            let start = segment.floor_position_blocking(from)?;
-            let file = segment.file_blocking()?;
-            if replay_stretch(&file, (start, segment.end), from, each)?.is_break() {
-                return Ok(());
+        let sealed = &self.segments.sealed;
+        for at in self.segments.floor(from)..=sealed.len() {
+            let start = match sealed.get(at) {
+                Some(segment) => segment.floor_position_blocking(from)?,
+                None => start_in_active,
+            };
+            let (file, end) = self.segments.file_blocking(at)?;
+            let first = find_blocking(&file, start..end, |b| b.last_offset >= from)?;
+            let mut scan = SegmentBatchScanner::new(&file, first.map_or(end, |b| b.position), end);
+            let scanned = scan.try_for_each(&mut *each);
+            if scanned
+                .map_err(|it| it.in_file(&path_of(&file)))?
+                .is_break()
+            {
+                break;
             }
         }
-        let active = &self.segments.active;
-        replay_stretch(
-            active.file.shared(),
-            (start_in_active, active.file.end()),
-            from,
-            each,
-        )
-        .map(|_| ())
-    }
-}
-
-fn replay_stretch(
-    file: &File,
-    (start, end): (Position, Position),
-    from: Offset,
-    each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
-) -> io::Result<ControlFlow<()>> {
-    let first = find_blocking(file, BatchHeaderWalk::new(start, end), |b| {
-        b.last_offset >= from
-    })?;
-    let Some(first) = first else {
-        return Ok(ControlFlow::Continue(()));
-    };
-    let mut scan = SegmentBatchScanner::new(file, first.position, end);
-    loop {
-        match scan.next() {
-            Ok(Some((_, batch))) if each(&batch).is_break() => return Ok(ControlFlow::Break(())),
-            Ok(Some(_)) => {}
-            Ok(None) => return Ok(ControlFlow::Continue(())),
-            Err(SegmentScanError::Io(error)) => return Err(error),
-            Err(SegmentScanError::Damaged(position, why)) => {
-                let what = format!("invalid batch at position {position}: {why}");
-                return Err(disk::invalid(file, what));
-            }
-        }
+        Ok(())
     }
 }

@@ -10,20 +10,20 @@ use crate::append::zeroes;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::entry::{
-    IndexEntry, OffsetIndexEntry, TimeIndexEntry, count_while, is_valid, relative,
+    OffsetIndexEntry, TimeIndexEntry, entries_while, is_valid, last, relative,
 };
 use crate::index::repair::OffsetAndTimeIndexBuilder;
 use crate::leader_epochs::LeaderEpochCache;
-use crate::open::error::LogOpenError;
-use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
+use crate::read::batch_walk::{BatchLocation, find_blocking};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind;
-use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, SegmentScanError};
+use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader, LOG_OVERHEAD};
-use protocol::checksum::crc32;
 use protocol::ids::{Offset, Position};
-use std::fs::{File, OpenOptions};
+use protocol::log_entry::BatchOrLegacyMessage;
+use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 
 /// The result of a segment's recovery.
@@ -65,15 +65,14 @@ pub(crate) fn recover_segment(
     index_interval_bytes: u32,
     epochs: &mut LeaderEpochCache,
     before_cut: impl FnOnce(Position, Offset) -> io::Result<()>,
-) -> Result<SegmentRecoveryResult, LogOpenError> {
+) -> io::Result<SegmentRecoveryResult> {
     let recovery_point = match recovery {
         Recovery::From(point) => point,
         Recovery::OnlyIndexes => Offset::ZERO,
     };
     let path = file_name::path(directory, base_offset, SegmentFileKind::Log);
-    let at = || LogOpenError::at(&path);
-    let file = disk::open(OpenOptions::new().read(true).write(true), &path).map_err(at())?;
-    let length = disk::length(&file).map_err(at())?;
+    let file = disk::open_to_change(&path)?;
+    let length = disk::length(&file)?;
     let end = Position(u32::try_from(length).unwrap_or(u32::MAX));
     let fresh = SegmentRecoveryProgress::new(base_offset, index_interval_bytes);
     let mut from = Position::ZERO;
@@ -81,8 +80,7 @@ pub(crate) fn recover_segment(
     if recovery_point > base_offset {
         let start = resume_at_entry(directory, &file, recovery_point, fresh.clone());
         let (resumed, start) = start.unwrap_or((fresh, Position::ZERO));
-        let durable = BatchHeaderWalk::new(start, end);
-        if let Some(walked) = walk_durable(&file, durable, recovery_point, resumed, epochs) {
+        if let Some(walked) = walk_durable(&file, start..end, recovery_point, resumed, epochs) {
             (indexes, from) = walked;
         }
     }
@@ -93,7 +91,7 @@ pub(crate) fn recover_segment(
             Ok(Some(scanned)) => locate(&scanned, position),
             Ok(None) => break None,
             Err(SegmentScanError::Damaged(_, why)) => Err(why.to_string()),
-            Err(SegmentScanError::Io(error)) => return Err(at()(error)),
+            Err(SegmentScanError::Io(error)) => return Err(error),
         };
         let batch = match located {
             Ok(batch) => batch,
@@ -109,8 +107,8 @@ pub(crate) fn recover_segment(
     let mut cut_bytes = length - u64::from(sound.0);
     let mut cut_zeroes = false;
     if let Some((position, why)) = damage {
-        cut_zeroes = indexes.next_offset >= recovery_point
-            && is_zeroes_ahead(&file, position, end).map_err(at())?;
+        cut_zeroes =
+            indexes.next_offset >= recovery_point && is_zeroes_ahead(&file, position, end)?;
         if cut_zeroes {
             tracing::info!(
                 file = %path.display(), %position, cut_bytes,
@@ -124,12 +122,12 @@ pub(crate) fn recover_segment(
                 file = %path.display(), %position, cut_bytes, why,
                 "truncating a segment after its last valid batch"
             );
-            before_cut(position, indexes.next_offset).map_err(at())?;
+            before_cut(position, indexes.next_offset)?;
         }
     }
     // Also releases blocks reserved ahead, which would otherwise stay allocated.
-    if cut_bytes > 0 || disk::has_blocks_behind_end(&file).map_err(at())? {
-        disk::trim(&file, u64::from(sound.0)).map_err(at())?;
+    if cut_bytes > 0 || disk::has_blocks_behind_end(&file)? {
+        disk::trim(&file, u64::from(sound.0))?;
     }
     indexes.store(directory)?;
     Ok(SegmentRecoveryResult {
@@ -154,26 +152,11 @@ fn is_zeroes_ahead(file: &File, from: Position, end: Position) -> io::Result<boo
 
 /// Locates a batch, or returns why it is invalid. For messages of formats 0 and 1, also checks the
 /// CRC (IEEE, over all following bytes). Zeroes look like format 0, but have an invalid length.
-fn locate(
-    scanned: &ScannedBatchOrLegacyMessage<'_>,
-    position: Position,
-) -> Result<BatchLocation, String> {
-    let bytes = match scanned {
-        ScannedBatchOrLegacyMessage::Batch(batch) => batch.bytes,
-        ScannedBatchOrLegacyMessage::Legacy(message) => {
-            if !has_legacy_crc(message) {
-                return Err("the CRC is wrong".to_owned());
-            }
-            message
-        }
-    };
-    BatchLocation::parse(bytes, position).map_err(|error| error.to_string())
-}
-
-/// Whether a message of format 0 or 1 has the right CRC.
-pub(crate) fn has_legacy_crc(message: &[u8]) -> bool {
-    const COVERED_FROM: usize = LOG_OVERHEAD + 4;
-    message[LOG_OVERHEAD..COVERED_FROM] == crc32(&message[COVERED_FROM..]).to_be_bytes()
+fn locate(scanned: &BatchOrLegacyMessage<'_>, position: Position) -> Result<BatchLocation, String> {
+    if matches!(scanned, BatchOrLegacyMessage::Message(it) if it.check_crc().is_err()) {
+        return Err("the CRC is wrong".to_owned());
+    }
+    BatchLocation::parse(scanned.bytes(), position).map_err(|error| error.to_string())
 }
 
 /// Resumes at the last index entry below the recovery point, if the index files are valid and the
@@ -187,34 +170,27 @@ fn resume_at_entry(
 ) -> Option<(SegmentRecoveryProgress, Position)> {
     let base = indexes.base_offset;
     let read = |kind| disk::read(&file_name::path(directory, base, kind)).ok();
-    let mut offsets = read(SegmentFileKind::OffsetIndex)?;
-    let mut times = read(SegmentFileKind::TimeIndex)?;
+    let offsets = read(SegmentFileKind::OffsetIndex)?;
+    let times = read(SegmentFileKind::TimeIndex)?;
     if !is_valid::<OffsetIndexEntry>(&offsets) || !is_valid::<TimeIndexEntry>(&times) {
         return None;
     }
-    let newest = TimeIndexEntry::decode(times.as_chunks::<{ TimeIndexEntry::BYTES }>().0.last()?);
+    let newest: TimeIndexEntry = last(&times)?;
     let durable = |entry: &OffsetIndexEntry| {
         base + i64::from(entry.relative_offset) < recovery_point
             && entry.relative_offset <= newest.relative_offset
     };
-    let kept = count_while::<OffsetIndexEntry>(&offsets, durable);
-    offsets.truncate(kept * OffsetIndexEntry::BYTES);
-    let last = offsets.len().checked_sub(OffsetIndexEntry::BYTES)?;
-    let entry = OffsetIndexEntry::decode(&offsets[last..]);
+    let offsets = entries_while(&offsets, durable).to_vec();
+    let entry: OffsetIndexEntry = last(&offsets)?;
     let mut header = [0; BATCH_OVERHEAD];
     disk::read_exact_at(file, &mut header, u64::from(entry.position.0)).ok()?;
     let batch = BatchLocation::parse(&header, entry.position).ok()?;
     if batch.last_offset != base + i64::from(entry.relative_offset) {
         return None;
     }
-    let kept =
-        count_while::<TimeIndexEntry>(&times, |t| t.relative_offset <= entry.relative_offset);
-    times.truncate(kept * TimeIndexEntry::BYTES);
-    let newest = times.as_chunks::<{ TimeIndexEntry::BYTES }>().0.last();
-    let rule = indexes
-        .built
-        .rule
-        .resume(newest.map(|it| TimeIndexEntry::decode(it)));
+    let is_before = |it: &TimeIndexEntry| it.relative_offset <= entry.relative_offset;
+    let times = entries_while(&times, is_before).to_vec();
+    let rule = indexes.built.rule.resume(last(&times));
     indexes.next_offset = first_offset(&batch);
     indexes.built = OffsetAndTimeIndexBuilder {
         rule,
@@ -228,13 +204,13 @@ fn resume_at_entry(
 /// must be checked.
 fn walk_durable(
     file: &File,
-    walk: BatchHeaderWalk,
+    positions: Range<Position>,
     recovery_point: Offset,
     mut indexes: SegmentRecoveryProgress,
     epochs: &mut LeaderEpochCache,
 ) -> Option<(SegmentRecoveryProgress, Position)> {
     let (mut sound, mut end) = (true, None);
-    let last = find_blocking(file, walk, |batch| {
+    let last = find_blocking(file, positions, |batch| {
         if batch.last_offset >= recovery_point {
             end = Some(batch.position);
             return true;
@@ -275,7 +251,7 @@ impl SegmentRecoveryProgress {
     }
 
     /// Writes changed indexes to new files, since readers may have mapped the old ones.
-    fn store(&mut self, directory: &Path) -> Result<(), LogOpenError> {
+    fn store(&mut self, directory: &Path) -> io::Result<()> {
         self.built.finish();
         for (kind, entries) in self.built.files() {
             let path = file_name::path(directory, self.base_offset, kind);
@@ -291,7 +267,7 @@ impl SegmentRecoveryProgress {
             if existing.is_ok_and(|existing| !sound(&existing)) {
                 tracing::warn!(file = %path.display(), "rebuilt a damaged index from its segment");
             }
-            atomic_file::replace_derived(&path, entries).map_err(LogOpenError::at(&path))?;
+            atomic_file::replace_derived(&path, entries)?;
         }
         Ok(())
     }

@@ -12,12 +12,12 @@
 use crate::disk;
 use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
 use crate::index::transactions;
-use crate::open::error::LogOpenError;
-use crate::open::load::{LogLoader, SegmentFileSizesFoundAtLoad};
+use crate::open::load::LogLoader;
 use crate::open::recover_one_segment::{Recovery, recover_segment};
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::removal;
 use protocol::ids::Offset;
+use std::io;
 
 /// How many segments are checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,24 +28,17 @@ pub(crate) enum SegmentsToRecoverScope {
 
 impl LogLoader {
     /// Segments whose indexes are missing or end within an entry are always recovered.
-    pub(crate) fn repair_indexes(&mut self) -> Result<(), LogOpenError> {
+    pub(crate) fn repair_indexes(&mut self) -> io::Result<()> {
         let whole =
             |bytes: Option<u64>, entry: usize| bytes.is_some_and(|bytes| bytes % entry as u64 == 0);
-        let damaged = |s: &SegmentFileSizesFoundAtLoad| {
-            !whole(s.offset_index, OffsetIndexEntry::BYTES)
-                || !whole(s.time_index, TimeIndexEntry::BYTES)
-        };
-        let bases: Vec<(Offset, bool)> = self
-            .segments
-            .iter()
-            .filter(|(_, s)| damaged(s))
-            .map(|(base, s)| (*base, whole(s.offset_index, OffsetIndexEntry::BYTES)))
-            .collect();
-        for (base, offsets_are_whole) in bases {
-            let kind = match offsets_are_whole {
-                true => SegmentFileKind::TimeIndex,
-                false => SegmentFileKind::OffsetIndex,
-            };
+        let damaged = self.segments.iter().filter_map(|(base, s)| {
+            if !whole(s.offset_index, OffsetIndexEntry::BYTES) {
+                return Some((*base, SegmentFileKind::OffsetIndex));
+            }
+            let is_damaged = !whole(s.time_index, TimeIndexEntry::BYTES);
+            is_damaged.then_some((*base, SegmentFileKind::TimeIndex))
+        });
+        for (base, kind) in Vec::from_iter(damaged) {
             let path = self.path(base, kind);
             tracing::warn!(file = %path.display(), "rebuilding a missing or damaged index from its segment");
             self.recover_from(base, SegmentsToRecoverScope::OneSegment, Offset::ZERO)?;
@@ -54,13 +47,13 @@ impl LogLoader {
     }
 
     /// Validates indexes of aborted transactions, which have no checksum, by their content.
-    pub(crate) fn check_txn_indexes(&mut self) -> Result<(), LogOpenError> {
+    pub(crate) fn check_txn_indexes(&mut self) -> io::Result<()> {
         for (base, on_disk) in &self.segments {
             if on_disk.txn_index == 0 {
                 continue;
             }
             let path = self.path(*base, SegmentFileKind::TxnIndex);
-            let content = disk::read(&path).map_err(LogOpenError::at(&path))?;
+            let content = disk::read(&path)?;
             if !transactions::is_valid(&content, *base) {
                 tracing::warn!(file = %path.display(), "rebuilding a damaged index from its segment");
                 self.recovered_markers = true;
@@ -71,7 +64,7 @@ impl LogLoader {
     }
 
     /// Recovers the segments from the one before the recovery point on.
-    pub(crate) fn recover(&mut self) -> Result<(), LogOpenError> {
+    pub(crate) fn recover(&mut self) -> io::Result<()> {
         let point = self.from.recovery_point;
         // A segment that ends at the recovery point may have been flushed while it was active,
         // without its indexes.
@@ -79,7 +72,6 @@ impl LogLoader {
         let Some((&first, _)) = before.or_else(|| self.segments.first_key_value()) else {
             return Ok(());
         };
-        self.recovered_from = Some(self.recovered_from.map_or(first, |from| from.min(first)));
         self.recover_from(first, SegmentsToRecoverScope::ToLogEnd, point)
     }
 
@@ -90,7 +82,7 @@ impl LogLoader {
         first: Offset,
         extent: SegmentsToRecoverScope,
         durable_to: Offset,
-    ) -> Result<(), LogOpenError> {
+    ) -> io::Result<()> {
         let segments = self.segments.range(first..);
         let bases: Vec<Offset> = segments.map(|(base, _)| *base).collect();
         for (at, base) in bases.iter().enumerate() {
@@ -143,24 +135,15 @@ impl LogLoader {
     }
 
     /// Sets the last segments aside, after which the log ends at `end`.
-    fn cut_segments(
-        &mut self,
-        bases: &[Offset],
-        end: Offset,
-        why: &str,
-    ) -> Result<(), LogOpenError> {
+    fn cut_segments(&mut self, bases: &[Offset], end: Offset, why: &str) -> io::Result<()> {
         if let Some(finder) = &mut self.lost_end {
-            (finder.before_removal(bases, end)).map_err(LogOpenError::at(&self.directory))?;
+            finder.before_removal(bases, end)?;
         }
         self.remove_segments(bases, why)
     }
 
     /// Removes segments from the log.
-    pub(crate) fn remove_segments(
-        &mut self,
-        bases: &[Offset],
-        why: &str,
-    ) -> Result<(), LogOpenError> {
+    pub(crate) fn remove_segments(&mut self, bases: &[Offset], why: &str) -> io::Result<()> {
         for base in bases {
             let path = self.path(*base, SegmentFileKind::Log);
             tracing::warn!(
@@ -169,12 +152,9 @@ impl LogLoader {
             );
             self.segments.remove(base);
             self.snapshots.retain(|at| at != base);
-            let renamed = removal::mark_deleted(&self.directory, *base);
-            self.removed_files
-                .extend(renamed.map_err(LogOpenError::at(&path))?);
-            let snapshot = removal::mark_snapshot_deleted(&self.directory, *base);
-            self.removed_files
-                .extend(snapshot.map_err(LogOpenError::at(&path))?);
+            let removed = &mut self.removed_files;
+            removed.extend(removal::mark_deleted(&self.directory, *base)?);
+            removed.extend(removal::mark_snapshot_deleted(&self.directory, *base)?);
         }
         Ok(())
     }

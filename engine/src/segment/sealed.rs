@@ -6,7 +6,7 @@
 
 use crate::append::reservation::Reservation;
 use crate::disk;
-use crate::disk::error::DiskError;
+use crate::disk::error::{DiskError, if_found};
 use crate::index::entry::{
     IndexEntry, IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, floor,
     relative_to_search,
@@ -53,7 +53,8 @@ pub(crate) struct SealedSegment {
     reservation: Mutex<Option<Arc<Reservation>>>,
     offset_index: MappedIndex,
     time_index: MappedIndex,
-    beyond_repair: AtomicBool,
+    /// Its batches are damaged as well, so that its indexes cannot be rebuilt.
+    pub(crate) is_beyond_repair: AtomicBool,
     largest_timestamp: OnceLock<TimestampMs>,
     /// The same, checked against the batches.
     checked_timestamp: OnceLock<TimestampMs>,
@@ -92,7 +93,7 @@ impl SealedSegment {
             reservation: Mutex::new(None),
             offset_index: MappedIndex::new(lengths.offset_index),
             time_index: MappedIndex::new(lengths.time_index),
-            beyond_repair: AtomicBool::new(false),
+            is_beyond_repair: AtomicBool::new(false),
             largest_timestamp: OnceLock::new(),
             checked_timestamp: OnceLock::new(),
             record_times: OnceLock::new(),
@@ -432,15 +433,6 @@ impl SealedSegment {
         (self.offset_index.set_rebuilt(offsets), times)
     }
 
-    /// Whether its batches are damaged as well, so that its indexes cannot be rebuilt.
-    pub(crate) fn is_beyond_repair(&self) -> bool {
-        self.beyond_repair.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn set_beyond_repair(&self) {
-        self.beyond_repair.store(true, Ordering::Relaxed);
-    }
-
     /// `None` if the index is damaged or missing.
     fn map_index_blocking<E: IndexEntry>(
         &self,
@@ -451,10 +443,7 @@ impl SealedSegment {
             return Ok(Some(entries));
         }
         let file = self.open_with_free_descriptor(kind, open_files::of_process());
-        match file.and_then(|file| index.map_file::<E>(&file)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            mapped => mapped,
-        }
+        Ok(if_found(file.and_then(|file| index.map_file::<E>(&file)))?.flatten())
     }
 }
 

@@ -2,8 +2,9 @@
 //! batches, and its remote epochs and its start from what the caller has found in the metadata of the segments.
 
 use crate::directory::checkpoint::EpochStart;
+use crate::disk::error::if_valid;
 use crate::log::Log;
-use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::read::batch_walk::find_blocking;
 use protocol::ids::{LeaderEpoch, Offset, Position};
 use std::io;
 
@@ -40,11 +41,8 @@ impl Log {
     /// The last step of opening a tiered log whose checkpoint had `stored`. Epochs that only the batches show are
     /// written at once, since retention may delete those before the next append. Blocking.
     pub(crate) fn complete_local_epochs(&mut self, stored: &[EpochStart]) -> io::Result<()> {
-        let earlier = match self.unlisted_local_epochs() {
-            // Damage is left to `repair`.
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => Vec::new(),
-            read => read?,
-        };
+        // Damage is left to `repair`.
+        let earlier = if_valid(self.unlisted_local_epochs())?.unwrap_or_default();
         if self.prepend_epochs(&earlier) || self.epochs.latest() > stored.last().map(|it| it.epoch)
         {
             self.store_epochs()?;
@@ -54,7 +52,7 @@ impl Log {
 
     /// The epochs of the batches before the first known epoch; none if a batch has an old format.
     fn unlisted_local_epochs(&self) -> io::Result<Vec<(LeaderEpoch, Offset)>> {
-        let (start, active) = (self.local_start_offset(), &self.segments.active);
+        let start = self.local_start_offset();
         let listed = self
             .epoch_starts()
             .next()
@@ -65,11 +63,8 @@ impl Log {
         }
         self.journaling.write_pending()?;
         for at in self.segments.floor(start)..=self.segments.floor(listed) {
-            let (file, end) = match self.segments.sealed.get(at) {
-                Some(segment) => (segment.file_blocking()?, segment.end),
-                None => (active.file.shared().clone(), active.file.end()),
-            };
-            let last = find_blocking(file, BatchHeaderWalk::new(Position::ZERO, end), |batch| {
+            let (file, end) = self.segments.file_blocking(at)?;
+            let last = find_blocking(file, Position::ZERO..end, |batch| {
                 let Some(header) = batch.header else {
                     found.clear();
                     return true;

@@ -5,15 +5,16 @@
 use super::found::Marked;
 use super::{Loss, Mode};
 use crate::directory::partition_files::read_topic_id;
+use crate::disk::error::{if_found, if_valid};
 use crate::journal::Durability;
 use crate::journal::format::Entry;
-use crate::open::leftover_files;
-use crate::open::recover_one_segment::has_legacy_crc;
-use crate::segment::file_name::{self, SegmentFileKind, SegmentFileStage};
-use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, SegmentScanError};
+use crate::open::leftover_files::segments;
+use crate::segment::file_name::{self, SegmentFileKind};
+use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use crate::verify::log_dir::is_same_topic;
 use crate::{SliceBatch, disk};
 use protocol::ids::{Offset, Position};
+use protocol::log_entry::BatchOrLegacyMessage;
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -76,7 +77,7 @@ impl<'a> Copying<'a> {
             return Ok(());
         };
         if self.end_offset.replace(end_offset).is_none() {
-            let bases = segments_in(&self.marked.directory)?;
+            let bases = segments(&self.marked.directory)?.into_iter().map(|it| it.0);
             self.next_segment = bases.filter(|it| *it > self.marked.marker.segment).min();
             if self.marked.is_of_other_topic()? {
                 self.copied = Copied::NoneOfOtherTopic;
@@ -153,23 +154,18 @@ impl Marked {
     }
 
     fn is_of_other_topic(&self) -> io::Result<bool> {
-        let present = match read_topic_id(&self.directory) {
-            // Opening the log reports that.
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => None,
-            read => read?,
-        };
+        // Opening the log reports a damaged file.
+        let present = if_valid(read_topic_id(&self.directory))?.flatten();
         Ok((self.topic_id.zip(present)).is_some_and(|(own, present)| !is_same_topic(own, present)))
     }
 
     fn open_segment(&self, mode: Mode) -> io::Result<Option<File>> {
         let path = file_name::path(&self.directory, self.marker.segment, SegmentFileKind::Log);
-        match disk::open(
-            OpenOptions::new().read(true).write(mode == Mode::Replay),
+        let writes = mode == Mode::Replay;
+        if_found(disk::open(
+            OpenOptions::new().read(true).write(writes),
             &path,
-        ) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            opened => opened.map(Some),
-        }
+        ))
     }
 }
 
@@ -185,10 +181,10 @@ pub(super) fn end_of(entries: &[Entry<'_>]) -> Option<Offset> {
 
 /// Whether the batches of a log's last segment end at one of these positions.
 pub(super) fn ends_at(log: &Path, positions: &BTreeSet<u64>) -> io::Result<bool> {
-    let Some(base) = segments_in(log)?.max() else {
+    let Some((base, path)) = segments(log)?.pop() else {
         return Ok(false);
     };
-    let file = disk::open_to_read(&file_name::path(log, base, SegmentFileKind::Log))?;
+    let file = disk::open_to_read(&path)?;
     Ok(positions.contains(&batches_end(&file, base, disk::length(&file)?)?))
 }
 
@@ -204,31 +200,20 @@ fn batches_end(file: &File, base: Offset, position: u64) -> io::Result<u64> {
     }
 }
 
-/// The base offsets of a log's segments.
-fn segments_in(log: &Path) -> io::Result<impl Iterator<Item = Offset>> {
-    let files = leftover_files::list(log)?.into_iter();
-    let segments =
-        files.filter(|it| (it.kind, it.stage) == (SegmentFileKind::Log, SegmentFileStage::Current));
-    Ok(segments.map(|it| it.base_offset))
-}
-
 /// The place after the segment's intact batches. Reads all of them.
 fn intact_end(file: &File, base: Offset) -> io::Result<(Position, Offset)> {
     let length = u32::try_from(disk::length(file)?).unwrap_or(u32::MAX);
     let mut scan = SegmentBatchScanner::new(file, Position::ZERO, Position(length));
     let mut end = (Position::ZERO, base);
     loop {
-        let bytes = match scan.next_of_any_format() {
-            Ok(Some(ScannedBatchOrLegacyMessage::Batch(batch))) => batch.bytes,
-            Ok(Some(ScannedBatchOrLegacyMessage::Legacy(message))) if has_legacy_crc(message) => {
-                message
+        let next = match scan.next_of_any_format() {
+            Ok(Some(BatchOrLegacyMessage::Message(it))) if it.check_crc().is_err() => {
+                return Ok(end);
             }
+            Ok(Some(entry)) => entry.header().next_offset(),
             Err(SegmentScanError::Io(error)) => return Err(error),
-            Ok(_) | Err(SegmentScanError::Damaged(..)) => return Ok(end),
+            Ok(None) | Err(SegmentScanError::Damaged(..)) => return Ok(end),
         };
-        let Some(batch) = SliceBatch::all(bytes).next() else {
-            return Ok(end);
-        };
-        end = (scan.position(), batch.last_offset.next());
+        end = (scan.position(), next);
     }
 }
