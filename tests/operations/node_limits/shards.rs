@@ -179,11 +179,8 @@ fn connections_between_three_nodes() {
         });
         let expected = 3 * 2 * shards.min(16) as usize;
         println!("{shards} shards: {} connections", connections(&cluster));
-        reach_in_steps(
-            POLL,
-            "a node has up to 32 fetchers",
-            SOON,
-            || (connections(&cluster) == expected).then_some(()),
-        );
+        reach_in_steps(POLL, "a node has up to 32 fetchers", SOON, || {
+            (connections(&cluster) == expected).then_some(())
+        });
     }
 }
