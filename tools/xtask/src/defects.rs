@@ -1,6 +1,11 @@
 //! `cargo xtask defects`: builds each `bug-*` feature, and requires that a test of its crate fails.
 
 use std::fs;
+use std::io::{self, BufRead, BufReader};
+use std::os::unix::process::CommandExt;
+use std::process::Stdio;
+
+use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::step::{XtaskError, cargo_command, workspace_root};
 
@@ -15,11 +20,7 @@ pub fn run() -> Result<(), XtaskError> {
         let keys = text.lines().filter_map(|line| line.split(' ').next());
         for defect in keys.filter(|key| key.starts_with("bug-")) {
             let arguments = format!("test --locked --manifest-path={manifest} --features={defect}");
-            let output = cargo_command().args(arguments.split(' ')).output();
-            let output = output.map_err(XtaskError::at(&path))?;
-            // The exit status would not tell a failed test from a failed build.
-            let printed = String::from_utf8_lossy(&output.stdout);
-            match printed.lines().find(|line| line.ends_with("... FAILED")) {
+            match first_failed_test(&arguments).map_err(XtaskError::at(&path))? {
                 Some(test) => println!("    {defect}: {test}"),
                 None => missed.push(format!("\n    cargo {arguments}")),
             }
@@ -32,4 +33,20 @@ pub fn run() -> Result<(), XtaskError> {
             missed.concat()
         ))),
     }
+}
+
+/// Runs cargo until a test fails, and returns its line. The exit status would not tell a failed test from a failed build.
+fn first_failed_test(arguments: &str) -> io::Result<Option<String>> {
+    let mut cargo = cargo_command()
+        .args(arguments.split(' '))
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .process_group(0)
+        .spawn()?;
+    let printed = BufReader::new(cargo.stdout.take().expect("it is piped"));
+    let mut lines = printed.lines().map_while(Result::ok);
+    let failed = lines.find(|line| line.ends_with("... FAILED"));
+    kill_process_group(Pid::from_child(&cargo), Signal::KILL)?;
+    cargo.wait()?;
+    Ok(failed)
 }
