@@ -130,9 +130,21 @@ const REPLICATION_SIMULATION: &[&str] = &[
     "--config=profile.dev.package.chiplog-raft.opt-level=1",
     "--config=profile.dev.package.chiplog-protocol.opt-level=1",
     "--test=simulation",
-    "random_schedules_keep",
+    "--",
 ];
-const REPLICATION_SEEDS: EnvVariable = ("CHIPLOG_SEEDS", "100000");
+/// Each with its tests and its number of seeds. A seed of the whole cluster takes about 20 times as long as the others.
+const LONG_SIMULATIONS: [(&str, &[&str], &str); 2] = [
+    (
+        "long simulation of replication",
+        &["random_schedules_keep", "--skip=kraft::"],
+        "100000",
+    ),
+    (
+        "long simulation of a KRaft cluster",
+        &["kraft::random_schedules_keep"],
+        "5000",
+    ),
+];
 
 type EnvVariable = (&'static str, &'static str);
 
@@ -189,12 +201,10 @@ pub fn schedule(programs: &[TestProgram], coverage: Suite) -> Result<Schedule, X
         queued.push(cargo_job("doc tests", &arguments, &[]));
     }
     if coverage == Suite::Full {
-        let name = "long simulation of replication";
-        background.push(cargo_job(
-            name,
-            REPLICATION_SIMULATION,
-            &[REPLICATION_SEEDS],
-        ));
+        for (name, tests, seeds) in LONG_SIMULATIONS {
+            let arguments = [REPLICATION_SIMULATION, tests].concat();
+            background.push(cargo_job(name, &arguments, &[("CHIPLOG_SEEDS", seeds)]));
+        }
         background.push(xtask_job("injected defects", &["defects"]));
         background.push(xtask_job("fuzz targets", &["fuzz", "--build"]));
     }
