@@ -30,6 +30,23 @@ fn all_shards_share_one_journal() {
     }
 }
 
+#[test]
+fn journals_leave_a_small_disk_to_the_topics() {
+    let Some(disk) = LoopDisk::mount_of("ext4", 900 << 20) else {
+        return;
+    };
+    let (directory, free_bytes) = (disk.log_directory(), disk.available_bytes());
+    let setup = with_shards("16").set("log.dirs", directory.to_str().unwrap());
+    let node = start(setup, SYNCED);
+    node.create_topic("other", 1);
+    let acknowledged = Load::start(&node, &directory).stop();
+    let taken_bytes = free_bytes - disk.available_bytes();
+    assert!(taken_bytes < free_bytes / 4, "{taken_bytes} bytes");
+    let produced = produce_to(&mut node.connect(), "other", &batch(&[b"value"]));
+    assert_eq!(produced.unwrap(), (0, 0));
+    assert_eq!(acknowledged.count_lost(&node), 0);
+}
+
 /// Set `CHIPLOG_OLDER_COMMAND` to a release in which each shard has its own.
 #[test]
 fn the_journals_of_an_older_release_are_replayed() {
