@@ -1,5 +1,5 @@
-//! Replicates the logs of partitions that this node follows. The number of its fetchers has a limit for the node, whatever
-//! the number of shards. A fetcher has one connection, runs on one shard, and serves a fixed part of the shards (`fetcher_shard`).
+//! Replicates the logs of partitions that this node follows. The size of the cluster limits the number of its fetchers,
+//! whatever the number of shards. A fetcher has one connection, runs on one shard, and serves a fixed part of the shards (`fetcher_shard`).
 //! Replicas that a reassignment adds have further fetchers until they have caught up (`Source`).
 //!
 //! A fetcher (`fetch_loop`) knows only positions. The shard that owns a partition decides about its log (`replicas`), and
@@ -58,6 +58,17 @@ struct Source {
     is_for_added: bool,
 }
 
+impl Source {
+    /// Its fetchers in a cluster of this size, unless `num.replica.fetchers` is higher.
+    fn fetchers(self, brokers: usize) -> usize {
+        match self.is_for_added {
+            // No producer waits for their steps.
+            true => FETCHERS_MIN,
+            false => (FETCHERS_OF_NODE / (brokers.max(2) - 1)).max(FETCHERS_MIN),
+        }
+    }
+}
+
 /// The fetchers that run on a shard, and the partitions that it follows.
 #[derive(Default)]
 pub struct ReplicaFetcherManager {
@@ -114,7 +125,7 @@ impl ReplicaFetcherManager {
             leader,
             is_for_added: partition.is_added_and_catching_up(),
         };
-        let fetchers = fetchers_of_leader(shard.image().brokers().len());
+        let fetchers = source.fetchers(shard.image().brokers().len());
         let fetchers = fetchers.max(shard.borrow_live().replication.fetchers);
         let fetcher = fetcher_shard(shard.id, shard.count(), leader, fetchers);
         let replicas = (self.by_fetcher.borrow_mut().entry((source, fetcher)))
@@ -137,11 +148,6 @@ impl ReplicaFetcherManager {
     }
 }
 
-/// The fetchers for each leader in a cluster of this size, unless `num.replica.fetchers` is higher.
-fn fetchers_of_leader(brokers: usize) -> usize {
-    (FETCHERS_OF_NODE / (brokers.max(2) - 1)).max(FETCHERS_MIN)
-}
-
 /// The shard that fetches from `leader` for `owner`. Shards whose numbers differ by a multiple of `fetchers` share a
 /// fetcher, and those for different leaders run on different ones of them. With few shards each has its own.
 fn fetcher_shard(owner: ShardId, shards: usize, leader: BrokerId, fetchers: usize) -> ShardId {
@@ -158,8 +164,15 @@ mod tests {
 
     #[test]
     fn the_other_brokers_share_the_fetchers_of_a_node() {
-        let fetchers = [0, 2, 3, 5, 9, 100].map(fetchers_of_leader);
-        assert_eq!(fetchers, [32, 32, 16, 8, 4, 4]);
+        let fetchers = |is_for_added| {
+            let source = Source {
+                leader: BrokerId(1),
+                is_for_added,
+            };
+            [0, 2, 3, 5, 9, 100].map(|brokers| source.fetchers(brokers))
+        };
+        assert_eq!(fetchers(false), [32, 32, 16, 8, 4, 4]);
+        assert_eq!(fetchers(true), [4; 6]);
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! Counts what a node needs with 2, 16 and 64 shards. Only the shards' threads grow with them, and the messages to the
-//! shards that a request touches. A node has up to 32 fetchers, whatever its shards.
+//! shards that a request touches. Each of three nodes has up to 32 fetchers.
 
 use std::collections::BTreeMap;
 use std::fs;

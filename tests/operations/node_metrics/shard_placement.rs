@@ -178,12 +178,13 @@ fn reassign(cluster: &Cluster, assignment: &[(i32, Vec<i32>)]) {
     });
 }
 
+/// With more than 16 shards, some fetchers serve two.
 #[test]
-fn three_brokers_of_six_shards_are_even_through_reassignments_and_a_restart() {
+fn three_brokers_of_20_shards_are_even_through_reassignments_and_a_restart() {
     let mut cluster = Cluster::start(ClusterOptions {
         brokers: BrokerKind::Chiplog.with_ids(1..=3),
         settings: &[
-            ("num.shards", "6"),
+            ("num.shards", "20"),
             ("auto.leader.rebalance.enable", "false"),
             ("replica.fetch.backoff.ms", "50"),
             ("zookeeper.session.timeout.ms", "60000"),
@@ -193,10 +194,10 @@ fn three_brokers_of_six_shards_are_even_through_reassignments_and_a_restart() {
     });
     let wait_for_all = |cluster: &Cluster, leaders: usize, replicas: usize| {
         for broker in cluster.brokers() {
-            wait_for_placement(broker, &[leaders; 6], &[replicas; 6]);
+            wait_for_placement(broker, &[leaders; 20], &[replicas; 20]);
         }
     };
-    cluster.create_topic("t", 36);
+    cluster.create_topic("t", 120);
     wait_for_all(&cluster, 2, 6);
     append_to_all(&cluster, 1);
 
@@ -212,7 +213,7 @@ fn three_brokers_of_six_shards_are_even_through_reassignments_and_a_restart() {
     let mut drained = original.clone();
     drained.iter_mut().for_each(|it| it.1.retain(|id| *id != 3));
     reassign(&cluster, &drained);
-    wait_for_placement(&cluster[3], &[0; 6], &[0; 6]);
+    wait_for_placement(&cluster[3], &[0; 20], &[0; 20]);
     append_to_all(&cluster, 2);
     reassign(&cluster, &original);
     let elect = "leader-election --election-type preferred --all-topic-partitions";
@@ -227,7 +228,7 @@ fn three_brokers_of_six_shards_are_even_through_reassignments_and_a_restart() {
         described.partitions.iter().all(|it| it.in_sync.len() == 3)
     });
     cluster.run(1, elect).succeeded();
-    wait_for_placement(&cluster[3], &[3; 4], &[9; 4]);
+    wait_for_placement(&cluster[3], &[10; 4], &[30; 4]);
     append_to_all(&cluster, 4);
     cluster.assert_replicas_are_equal();
 }
