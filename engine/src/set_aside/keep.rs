@@ -1,7 +1,7 @@
 //! Sets records aside before they are cut. Whole segments get a second name, and only a part of one is copied.
 //!
-//! Blocking. A copy may use the disk's reserve, since the cut frees as much. If it still does not fit, the cut goes on
-//! without it: a replica that waited for space could stay out of sync for ever.
+//! Blocking. A copy may use the disk's reserve, since the cut frees as much. If it still does not fit, a cut of uncommitted
+//! records goes on without it: a replica that waited for space could stay out of sync for ever.
 
 use super::{Cause, DIRECTORY, file_name, unfinished};
 use crate::append::roll::FinalIndexEntries;

@@ -7,7 +7,7 @@
 //! 3. `shard_requests/append_records` rejects a partition that this node does not lead with `min.insync.replicas` in sync.
 //! 4. `partition/append_as_leader` checks the batches and queues them in the log.
 //! 5. `partition/log_writer` starts the writes of all queues at the end of the turn, and other threads make them. When they
-//!    have ended, it wakes the followers' fetches.
+//!    have ended, it wakes the followers' fetches. A write that waits for a sync does so earlier (`partition/offer_unsynced`).
 //! 6. The followers append the records and fetch again (`replica_fetcher` lists those steps).
 //! 7. With the last of these fetches `partition/advance_high_watermark` advances the high watermark.
 //! 8. `partition/pending_appends` returns the outcome to the shard of the request, in a list like that of step 2. With the last

@@ -65,7 +65,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("fetch.max.bytes", Int, Some("57671680"), AtLeast(1024), READ_ONLY,
         "Size of the largest fetch response, whatever the client asks for."),
     row("max.incremental.fetch.session.cache.slots", Int, Some("1000"), AtLeast(0), READ_ONLY,
-        "Incremental fetch sessions of consumers, divided among the shards. Each shard may have this number of sessions of followers."),
+        "The incremental fetch sessions that the node keeps for consumers. It keeps as many for followers."),
     row("fetch.purgatory.purge.interval.requests", Int, Some("1000"), Any, READ_ONLY,
         "Accepted without effect: waiting fetches leave their queue at once."),
     row("producer.purgatory.purge.interval.requests", Int, Some("1000"), Any, READ_ONLY,
