@@ -81,7 +81,8 @@ fn a_new_broker_is_filled_and_a_destroyed_one_replaced() {
     cluster[controller].wait_for_line(&[
         "moving a partition to balance the ",
         "partition=large-",
-        "4 bytes=",
+        // A replica of nearly `LARGE_BYTES` is copied. Its position among the replicas depends on the traffic.
+        " bytes=7",
     ]);
     assert!(
         cluster
