@@ -45,7 +45,7 @@ pub fn run(coverage: Suite) -> Result<(), XtaskError> {
         // A failure is reported without waiting for the build.
         let download = || prepare(coverage).inspect_err(|failure| eprintln!("{failure}"));
         let downloads = scope.spawn(download);
-        let built = build::build_and_lint();
+        let built = build::build_and_lint(coverage);
         (downloads.join().expect("downloads do not panic"), built)
     });
     let built = built?;

@@ -7,9 +7,23 @@ use std::process::{Command, ExitStatus, Stdio};
 
 use serde_json::Value;
 
+use super::Suite;
 use crate::step::{XtaskError, cargo_command, timed, workspace_root};
 
 const BUILD: &[&str] = &["build", "--workspace", "--all-targets", "--locked"];
+
+/// The crates that a full check optimises, with their levels: the data path and what the simulations run. Their long tests
+/// save more time than the build costs. Debug assertions stay on.
+const OPTIMISED_IN_FULL: [(&str, u8); 8] = [
+    ("broker", 1),
+    ("controller", 1),
+    ("engine", 1),
+    ("node", 1),
+    ("protocol", 1),
+    ("raft", 1),
+    ("replication", 2),
+    ("ring", 1),
+];
 
 /// What the build has produced.
 #[derive(Debug, Default)]
@@ -77,9 +91,14 @@ impl TestProgram {
 /// Cargo with the profile of the check, and with clippy as the compiler of the workspace's crates.
 /// Incremental state and line tables only slow down a build that is used once. Dependencies have neither,
 /// so other builds share them.
-pub fn cargo_for_check(arguments: &[&str]) -> Command {
+pub fn cargo_for_check(coverage: Suite, arguments: &[&str]) -> Command {
     let mut command = cargo_command();
     let clippy = Path::new(command.get_program()).with_file_name("clippy-driver");
+    if coverage == Suite::Full {
+        command.args(OPTIMISED_IN_FULL.map(|(name, level)| {
+            format!("--config=profile.dev.package.chiplog-{name}.opt-level={level}")
+        }));
+    }
     command
         .args(arguments)
         .env("RUSTC_WORKSPACE_WRAPPER", clippy)
@@ -91,17 +110,19 @@ pub fn cargo_for_check(arguments: &[&str]) -> Command {
 }
 
 /// Builds all targets. Warnings are part of the result, so that the tests can run despite them.
-pub fn build_and_lint() -> Result<Build, XtaskError> {
+pub fn build_and_lint(coverage: Suite) -> Result<Build, XtaskError> {
     let repeat_with = format!("cargo {}", super::LINTS.join(" "));
-    timed("build and lints", &repeat_with, || match run_cargo() {
-        Ok((status, built)) if status.success() => Ok(built),
-        Ok((status, _)) => Err(XtaskError::new(format!("cargo ended with {status}"))),
-        Err(error) => Err(XtaskError::new(format!("cannot run cargo: {error}"))),
+    timed("build and lints", &repeat_with, || {
+        match run_cargo(coverage) {
+            Ok((status, built)) if status.success() => Ok(built),
+            Ok((status, _)) => Err(XtaskError::new(format!("cargo ended with {status}"))),
+            Err(error) => Err(XtaskError::new(format!("cannot run cargo: {error}"))),
+        }
     })
 }
 
-fn run_cargo() -> io::Result<(ExitStatus, Build)> {
-    let mut cargo = cargo_for_check(BUILD)
+fn run_cargo(coverage: Suite) -> io::Result<(ExitStatus, Build)> {
+    let mut cargo = cargo_for_check(coverage, BUILD)
         .arg("--message-format=json")
         .stdout(Stdio::piped())
         .spawn()?;

@@ -120,18 +120,9 @@ const KRAFT_RUNS: &[(&str, &str, &[&str], &[EnvVariable])] = &[
     (CLUSTER, "chiplog", &["kraft::operator_errors::"], &[]),
 ];
 
-/// The long simulations of replication, also that of a KRaft cluster, with only the simulated crates optimised.
-const REPLICATION_SIMULATION: &[&str] = &[
-    "test",
-    "--workspace",
-    "--locked",
-    "--config=profile.dev.package.chiplog-replication.opt-level=2",
-    "--config=profile.dev.package.chiplog-controller.opt-level=1",
-    "--config=profile.dev.package.chiplog-raft.opt-level=1",
-    "--config=profile.dev.package.chiplog-protocol.opt-level=1",
-    "--test=simulation",
-    "--",
-];
+/// The long simulations of replication, also that of a KRaft cluster.
+const REPLICATION_SIMULATION: &[&str] =
+    &["test", "--workspace", "--locked", "--test=simulation", "--"];
 /// Each with its tests and its number of seeds. A seed of the whole cluster takes about 20 times as long as the others.
 const LONG_SIMULATIONS: [(&str, &[&str], &str); 2] = [
     (
@@ -198,12 +189,17 @@ pub fn schedule(programs: &[TestProgram], coverage: Suite) -> Result<Schedule, X
     exclusive.extend(with_cleaner);
     if programs.iter().any(|program| program.has_doc_tests) {
         let arguments = ["test", "--workspace", "--doc", "--locked"];
-        queued.push(cargo_job("doc tests", &arguments, &[]));
+        queued.push(cargo_job("doc tests", coverage, &arguments, &[]));
     }
     if coverage == Suite::Full {
         for (name, tests, seeds) in LONG_SIMULATIONS {
             let arguments = [REPLICATION_SIMULATION, tests].concat();
-            background.push(cargo_job(name, &arguments, &[("CHIPLOG_SEEDS", seeds)]));
+            background.push(cargo_job(
+                name,
+                coverage,
+                &arguments,
+                &[("CHIPLOG_SEEDS", seeds)],
+            ));
         }
         background.push(xtask_job("injected defects", &["defects"]));
         background.push(xtask_job("fuzz targets", &["fuzz", "--build"]));
@@ -294,8 +290,8 @@ fn test_job(
     }
 }
 
-fn cargo_job(name: &str, arguments: &[&str], variables: &[EnvVariable]) -> Job {
-    let mut command = cargo_for_check(arguments);
+fn cargo_job(name: &str, coverage: Suite, arguments: &[&str], variables: &[EnvVariable]) -> Job {
+    let mut command = cargo_for_check(coverage, arguments);
     command.envs(variables.iter().copied());
     Job {
         name: name.to_owned(),
