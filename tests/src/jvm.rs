@@ -23,23 +23,27 @@ const SHORT_LIVED: [&str; 5] = [
 /// The options of a JVM whose class path begins with Kafka's jars.
 pub fn options() -> Vec<String> {
     let log4j = tests_directory().join("java/log4j.properties");
+    let logging = format!("-Dlog4j.configuration=file:{}", log4j.display());
+    options_with(logging, "peers/classes.jsa")
+}
+
+/// The options of a JVM whose class path begins with Kafka 4's jars.
+pub fn kafka_4_options() -> Vec<String> {
+    let log4j = tests_directory().join("java/log4j2.properties");
+    let logging = format!("-Dlog4j2.configurationFile={}", log4j.display());
+    options_with(logging, "peers/kafka-4/classes.jsa")
+}
+
+/// `cargo xtask peers` writes the `archive` of classes.
+fn options_with(logging: String, archive: &str) -> Vec<String> {
     let mut options = SHORT_LIVED.map(String::from).to_vec();
-    options.push(format!("-Dlog4j.configuration=file:{}", log4j.display()));
-    // `cargo xtask peers` writes it.
-    let archive = target_directory().join("peers/classes.jsa");
+    options.push(logging);
+    let archive = target_directory().join(archive);
     if archive.exists() {
         options.push(format!("-XX:SharedArchiveFile={}", archive.display()));
         // The warning about an outdated archive would go to standard output.
         options.push("-Xlog:disable".into());
     }
-    options
-}
-
-/// The options of a JVM with Kafka 4's jars.
-pub fn kafka_4_options() -> Vec<String> {
-    let log4j = tests_directory().join("java/log4j2.properties");
-    let mut options = SHORT_LIVED.map(String::from).to_vec();
-    options.push(format!("-Dlog4j2.configurationFile={}", log4j.display()));
     options
 }
 

@@ -4,7 +4,7 @@
 //! tests/peers/pom.xml selects the versions. The jars are downloaded to target/peers/libs, with a
 //! copy of the pom; they are downloaded again if the pom changes. Beside them is an archive of
 //! their classes, with which the JVMs of tests start sooner. Kafka 4, its Streams, jmx_exporter, the metadata shell
-//! and Aiven's plugin each have a pom and a folder of their own below both. SeaweedFS, the tests' S3 server, and Helm come from
+//! and Aiven's plugin each have a pom and a folder of their own below both, and Kafka 4 has an archive too. SeaweedFS, the tests' S3 server, and Helm come from
 //! conda-forge.
 
 use std::fs;
@@ -29,7 +29,8 @@ pub fn run() -> Result<(), XtaskError> {
         resolve_if_changed(&poms.join(name).join("pom.xml"), &peers.join(name))?;
     }
     complete_plugin(&poms.join("tiered-storage"), &peers.join("tiered-storage"))?;
-    archive_classes(&peers)
+    archive_classes(&poms, &peers)?;
+    archive_classes(&poms.join("kafka-4"), &peers.join("kafka-4"))
 }
 
 /// Installs SeaweedFS into target/peers/seaweedfs, unless it exists there or on the path.
@@ -112,9 +113,9 @@ fn complete_plugin(sources: &Path, plugin: &Path) -> Result<(), XtaskError> {
     succeed(pack.arg("-cf").arg(jar).arg("-C").arg(classes).arg("."))
 }
 
-/// Writes the archive for the JVM's class data sharing, unless it exists. A JVM ignores an archive
-/// of another version or of other jars.
-fn archive_classes(peers: &Path) -> Result<(), XtaskError> {
+/// Writes the archive for the JVM's class data sharing, unless it exists, with the program in `sources`. A JVM ignores
+/// an archive of another version or of other jars.
+fn archive_classes(sources: &Path, peers: &Path) -> Result<(), XtaskError> {
     let archive = peers.join("classes.jsa");
     if archive.exists() {
         return Ok(());
@@ -122,8 +123,9 @@ fn archive_classes(peers: &Path) -> Result<(), XtaskError> {
     let scratch = peers.join("archiving");
     fs::remove_dir_all(&scratch).or_else(ignore_missing)?;
     fs::create_dir(&scratch).map_err(XtaskError::at(&scratch))?;
-    let (written, tests) = (scratch.join("classes.jsa"), workspace_root().join("tests"));
-    let log4j = tests.join("peers/log4j.properties");
+    let written = scratch.join("classes.jsa");
+    // Kafka 4 ignores this file, and prints only errors without one.
+    let log4j = workspace_root().join("tests/peers/log4j.properties");
     succeed(
         Command::new("java")
             .args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
@@ -132,7 +134,7 @@ fn archive_classes(peers: &Path) -> Result<(), XtaskError> {
             .arg(format!("-Dlog4j.configuration=file:{}", log4j.display()))
             .arg("-cp")
             .arg(peers.join("libs/*"))
-            .arg(tests.join("peers/LoadClasses.java"))
+            .arg(sources.join("LoadClasses.java"))
             .arg(&scratch),
     )?;
     fs::rename(&written, &archive).map_err(XtaskError::at(&written))?;
