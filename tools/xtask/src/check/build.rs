@@ -12,17 +12,19 @@ use crate::step::{XtaskError, cargo_command, timed, workspace_root};
 
 const BUILD: &[&str] = &["build", "--workspace", "--all-targets", "--locked"];
 
-/// The crates that a full check optimises, with their levels: the data path and what the simulations run. Their long tests
-/// save more time than the build costs. Debug assertions stay on.
-const OPTIMISED_IN_FULL: [(&str, u8); 8] = [
+/// The crates that a full check optimises, with their levels: those that serve requests or run in simulations. Their
+/// long tests save more time than the build costs. Debug assertions stay on.
+const OPTIMISED_IN_FULL: [(&str, u8); 10] = [
     ("broker", 1),
     ("controller", 1),
+    ("coordinator", 1),
     ("engine", 1),
     ("node", 1),
     ("protocol", 1),
     ("raft", 1),
     ("replication", 2),
     ("ring", 1),
+    ("server", 1),
 ];
 
 /// What the build has produced.
