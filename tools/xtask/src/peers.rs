@@ -29,8 +29,11 @@ pub fn run() -> Result<(), XtaskError> {
         resolve_if_changed(&poms.join(name).join("pom.xml"), &peers.join(name))?;
     }
     complete_plugin(&poms.join("tiered-storage"), &peers.join("tiered-storage"))?;
-    archive_classes(&poms, &peers)?;
-    archive_classes(&poms.join("kafka-4"), &peers.join("kafka-4"))
+    // Kafka 4 prints only errors without such a file.
+    let log4j = poms.join("log4j.properties");
+    let quiet = format!("-Dlog4j.configuration=file:{}", log4j.display());
+    archive_classes(&poms, &peers, &[quiet])?;
+    archive_classes(&poms.join("kafka-4"), &peers.join("kafka-4"), &[])
 }
 
 /// Installs SeaweedFS into target/peers/seaweedfs, unless it exists there or on the path.
@@ -115,7 +118,7 @@ fn complete_plugin(sources: &Path, plugin: &Path) -> Result<(), XtaskError> {
 
 /// Writes the archive for the JVM's class data sharing, unless it exists, with the program in `sources`. A JVM ignores
 /// an archive of another version or of other jars.
-fn archive_classes(sources: &Path, peers: &Path) -> Result<(), XtaskError> {
+fn archive_classes(sources: &Path, peers: &Path, options: &[String]) -> Result<(), XtaskError> {
     let archive = peers.join("classes.jsa");
     if archive.exists() {
         return Ok(());
@@ -124,14 +127,12 @@ fn archive_classes(sources: &Path, peers: &Path) -> Result<(), XtaskError> {
     fs::remove_dir_all(&scratch).or_else(ignore_missing)?;
     fs::create_dir(&scratch).map_err(XtaskError::at(&scratch))?;
     let written = scratch.join("classes.jsa");
-    // Kafka 4 ignores this file, and prints only errors without one.
-    let log4j = workspace_root().join("tests/peers/log4j.properties");
     succeed(
         Command::new("java")
             .args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
             .arg("-Xlog:disable")
             .arg(format!("-XX:ArchiveClassesAtExit={}", written.display()))
-            .arg(format!("-Dlog4j.configuration=file:{}", log4j.display()))
+            .args(options)
             .arg("-cp")
             .arg(peers.join("libs/*"))
             .arg(sources.join("LoadClasses.java"))
