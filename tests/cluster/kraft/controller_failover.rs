@@ -122,8 +122,27 @@ mod long {
             }
         });
         cluster.wait_until_all_say(command, is_applied);
-        cluster.quorum_mut().start_again();
+        start_killed_controller(cluster);
         cluster.assert_metadata_logs_are_equal();
+    }
+
+    /// Returns when its registration is committed. Otherwise the next request could wait behind that record.
+    fn start_killed_controller(cluster: &mut Cluster) {
+        let copy = cluster[1].log_directory().join(METADATA_LOG);
+        let before = last_change(&copy);
+        cluster.quorum_mut().start_again();
+        let listener = b"CONTROLLER";
+        let offset = reach_in_steps(POLL, "the controller has registered", SOON, || {
+            let mut batches = stored_batches(&copy);
+            batches.retain(|it| it.windows(listener.len()).any(|it| it == listener));
+            let bytes = batches.concat();
+            let changes = FetchedBatch::all(&bytes).filter(|it| !it.is_control());
+            changes
+                .map(|it| it.base_offset())
+                .find(|it| Some(*it) > before)
+        });
+        // The response to a later change shows that.
+        cluster.create_topic_on(&format!("after-{offset}"), &[1], 1);
     }
 
     /// The offset of the last batch that changes metadata.
