@@ -64,7 +64,7 @@ async def copy_all(bootstrap, source, target, group, count):
 
 
 async def read(bootstrap, topic, isolation):
-    """All keys and values up to the ends that this isolation level has."""
+    """All keys and values up to the high watermarks. The stable offsets lag, since markers follow a commit's response."""
     consumer = AIOKafkaConsumer(
         bootstrap_servers=bootstrap,
         auto_offset_reset="earliest",
@@ -73,7 +73,8 @@ async def read(bootstrap, topic, isolation):
     await consumer.start()
     partitions = [TopicPartition(topic, p) for p in range(PARTITIONS)]
     consumer.assign(partitions)
-    ends = await consumer.end_offsets(partitions)
+    async with AIOKafkaConsumer(bootstrap_servers=bootstrap) as uncommitted:
+        ends = await uncommitted.end_offsets(partitions)
     seen = []
     for p in partitions:
         while await consumer.position(p) < ends[p]:

@@ -70,7 +70,7 @@ def copy_all(bootstrap, source, target, group, count):
 
 
 def read(bootstrap, topic, isolation):
-    """All keys and values up to the ends that this isolation level has."""
+    """All keys and values up to the high watermarks. The stable offsets lag, since markers follow a commit's response."""
     consumer = KafkaConsumer(
         bootstrap_servers=bootstrap,
         group_id=None,
@@ -80,7 +80,9 @@ def read(bootstrap, topic, isolation):
     partitions = [TopicPartition(topic, p) for p in range(PARTITIONS)]
     consumer.assign(partitions)
     consumer.seek_to_beginning(*partitions)
-    ends = consumer.end_offsets(partitions)
+    uncommitted = KafkaConsumer(bootstrap_servers=bootstrap)
+    ends = uncommitted.end_offsets(partitions)
+    uncommitted.close()
     seen = []
     while any(consumer.position(p) < ends[p] for p in partitions):
         for records in consumer.poll(timeout_ms=100).values():
