@@ -4,8 +4,8 @@
 //! tests/peers/pom.xml selects the versions. The jars are downloaded to target/peers/libs, with a
 //! copy of the pom; they are downloaded again if the pom changes. Beside them is an archive of
 //! their classes, with which the JVMs of tests start sooner. Kafka 4, its Streams, jmx_exporter, the metadata shell
-//! and Aiven's plugin each have a pom and a folder of their own below both, and Kafka 4 has an archive too. SeaweedFS, the tests' S3 server, and Helm come from
-//! conda-forge.
+//! and Aiven's plugin each have a pom and a folder of their own below both, and Kafka 4 has an archive too.
+//! SeaweedFS, the tests' S3 server, and Helm come from conda-forge.
 
 use std::fs;
 use std::path::Path;

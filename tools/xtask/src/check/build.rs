@@ -12,8 +12,8 @@ use crate::step::{XtaskError, cargo_command, timed, workspace_root};
 
 const BUILD: &[&str] = &["build", "--workspace", "--all-targets", "--locked"];
 
-/// The crates that a full check optimises, with their levels: those that serve requests or run in simulations. Their
-/// long tests save more time than the build costs. Debug assertions stay on.
+/// The crates that a full check optimises, with their levels: those that serve requests or run in simulations, since
+/// CPU time limits the long tests. Debug assertions stay on.
 const OPTIMISED_IN_FULL: [(&str, u8); 10] = [
     ("broker", 1),
     ("controller", 1),

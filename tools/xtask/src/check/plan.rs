@@ -32,6 +32,7 @@ const LONGEST_FIRST: &[&str] = &[
     CLUSTER,
     CLIENTS,
     "tests/operations:operations",
+    "benches:compare",
     "tests:security",
     TIERED,
     "tests/crowd:crowd",
