@@ -311,17 +311,17 @@ mod long {
 
     #[test]
     fn many_kills_lose_nothing() {
-        kills(2 * rounds());
+        kills(200);
     }
 
     #[test]
     fn many_power_losses_of_ext4_lose_no_flushed_record() {
-        assert!(power_losses("ext4", Syncs::ByDefault, rounds()).is_none_or(|lost| lost == 0));
+        assert!(power_losses("ext4", Syncs::ByDefault, 100).is_none_or(|lost| lost == 0));
     }
 
     #[test]
     fn many_power_losses_of_xfs_lose_no_flushed_record() {
-        assert!(power_losses("xfs", Syncs::ByDefault, rounds()).is_none_or(|lost| lost == 0));
+        assert!(power_losses("xfs", Syncs::ByDefault, 100).is_none_or(|lost| lost == 0));
         assert!(power_losses("xfs", Syncs::Never, 1).is_none_or(|lost| lost > 0));
     }
 
@@ -331,11 +331,6 @@ mod long {
             .of(Target::Chiplog)
             .more_properties("num.shards=2\n");
         assert_refused_until_replay(setup, Target::KafkaController(KafkaRelease::V4_4));
-    }
-
-    /// Each takes some seconds. `CHIPLOG_SEEDS=100` gives 200 of each kind.
-    fn rounds() -> u64 {
-        test_rng::seed_count(25, 25)
     }
 }
 

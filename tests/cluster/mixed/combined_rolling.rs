@@ -8,7 +8,7 @@ mod long {
     use chiplog_tests::cluster::{
         Cluster, ClusterOptions, KraftQuorumOptions, KraftRoles, KraftVoterSource, MetadataService,
     };
-    use chiplog_tests::load::Load;
+    use chiplog_tests::load::{Load, LoadPace};
     use chiplog_tests::node::KafkaRelease;
     use chiplog_tests::share::{self, Queue};
 
@@ -51,7 +51,7 @@ mod long {
             properties: "broker.session.timeout.ms=10000\n".into(),
             ..KraftQuorumOptions::default()
         });
-        let load = crate::start_load_at(&cluster, crate::rolling::pace());
+        let load = crate::start_load_at(&cluster, LoadPace::of_this_check());
         for next in [Chiplog, Kafka] {
             roll(&mut cluster, &load, None, next);
         }

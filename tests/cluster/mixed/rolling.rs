@@ -4,7 +4,7 @@
 //!
 //! Prints how long clients waited, and their errors. With `CHIPLOG_ROLLING_ROUNDS=5` there are five rounds with
 //! whole rolling restarts of both kinds, by stops and by kills, and a summary; `CHIPLOG_ROLLING_NO_KILLS=1` leaves
-//! the kills out. Without rounds the load is reduced, and outside a full check the last broker stays chiplog.
+//! the kills out. Without rounds and outside a full check, the load is reduced and the last broker stays chiplog.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,7 +39,7 @@ fn kafka_brokers_become_chiplog_and_return() {
     if is_full_check() || rounds().is_some() {
         return assert_brokers_become_chiplog_and_return(metadata);
     }
-    let mut rolling = Rolling::start(metadata);
+    let mut rolling = Rolling::start(metadata, LoadPace::Reduced);
     rolling.roll(&MIXED_ENDS, Chiplog);
     rolling.roll(&[End::Stopped, End::Killed], Kafka);
     rolling.finish();
@@ -50,13 +50,8 @@ pub fn rounds() -> Option<usize> {
     rounds.map(|rounds| rounds.parse().expect("a number of rounds"))
 }
 
-/// Only a measurement needs the full pace, at which Kafka's JVMs leave little CPU time to the one that starts.
-pub fn pace() -> LoadPace {
-    rounds().map_or(LoadPace::Reduced, |_| LoadPace::Full)
-}
-
 fn assert_brokers_become_chiplog_and_return(metadata: MetadataService) {
-    let mut rolling = Rolling::start(metadata);
+    let mut rolling = Rolling::start(metadata, LoadPace::Full);
     if let Some(rounds) = rounds() {
         return measure_rounds(rolling.cluster, rolling.load, rounds);
     }
@@ -87,7 +82,7 @@ pub fn measure_rounds(cluster: Cluster, load: Load, rounds: usize) {
 
 impl Rolling {
     /// Starts three brokers and their clients.
-    fn start(metadata: MetadataService) -> Rolling {
+    fn start(metadata: MetadataService, pace: LoadPace) -> Rolling {
         let mut properties = include_str!("server.properties").to_owned();
         if rounds().is_none() {
             // Beside other tests Kafka's session could expire while it starts.
@@ -100,7 +95,7 @@ impl Rolling {
             ..ClusterOptions::default()
         });
         Rolling {
-            load: super::start_load_at(&cluster, pace()),
+            load: super::start_load_at(&cluster, pace),
             cluster,
             measured: BTreeMap::new(),
         }

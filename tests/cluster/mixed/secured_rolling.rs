@@ -19,7 +19,7 @@ use chiplog_tests::cluster::{
 };
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::java::{self, Tool, ToolOutput};
-use chiplog_tests::load::{Load, LoadOptions};
+use chiplog_tests::load::{Load, LoadOptions, LoadPace};
 use chiplog_tests::paths::free_port;
 use chiplog_tests::raw::{PRODUCE, batch, produce};
 use chiplog_tests::secured_node::SecuredClient;
@@ -301,7 +301,7 @@ fn start_load(secured: &SecuredCluster) -> Load {
         streams: false,
         ..super::all_clients(&secured.cluster)
     };
-    Load::start_with(&secured.cluster, options, rolling::pace(), &settings)
+    Load::start_with(&secured.cluster, options, LoadPace::Full, &settings)
 }
 
 fn fill_in_secrets(properties: &str) -> String {
