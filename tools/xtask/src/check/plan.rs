@@ -61,14 +61,8 @@ const EPOLL_END_TO_END: &[&str] = &[
     "record_durability::",
     "zero_padding::",
 ];
-/// Those that a full check repeats too. A filter matches any part of a name, so the other kinds of groups are skipped.
-const EPOLL_END_TO_END_FULL: &[&str] = &[
-    "groups::",
-    "moves::",
-    "round_trip::",
-    "--skip=_groups::",
-    "--skip=command_line::",
-];
+/// Those that a full check repeats too.
+const EPOLL_END_TO_END_FULL: &[&str] = &["groups::", "moves::", "round_trip::"];
 /// The engine's tests that only a full check repeats with epoll: they replace the results of the
 /// disk's calls, damage files or compact them by blocking calls, which is the same with both interfaces.
 const EPOLL_ENGINE_SKIPPED: &[&str] = &[
