@@ -59,8 +59,23 @@ struct Source {
 }
 
 impl Source {
+    /// Its fetchers on this node.
+    fn fetchers(self, shard: &Shard) -> usize {
+        let default = self.default_fetchers(shard.image().brokers().len());
+        let fetchers = default.max(shard.borrow_live().replication.fetchers);
+        fetchers.min(shard.count())
+    }
+
+    /// The size of a response. A fetcher never waits for memory, so those of all leaders together ask for at most a quarter of it.
+    fn response_bytes_max(self, shard: &Shard) -> i32 {
+        let leaders = shard.image().brokers().len().max(2) - 1;
+        let share = shard.node.memory_budget.requests_bytes / 4 / (leaders * self.fetchers(shard));
+        let configured = shard.config.replication.fetch_response_bytes_max;
+        configured.min(i32::try_from(share).unwrap_or(i32::MAX))
+    }
+
     /// Its fetchers in a cluster of this size, unless `num.replica.fetchers` is higher.
-    fn fetchers(self, brokers: usize) -> usize {
+    fn default_fetchers(self, brokers: usize) -> usize {
         match self.is_for_added {
             // No producer waits for their steps.
             true => FETCHERS_MIN,
@@ -125,9 +140,7 @@ impl ReplicaFetcherManager {
             leader,
             is_for_added: partition.is_added_and_catching_up(),
         };
-        let fetchers = source.fetchers(shard.image().brokers().len());
-        let fetchers = fetchers.max(shard.borrow_live().replication.fetchers);
-        let fetcher = fetcher_shard(shard.id, shard.count(), leader, fetchers);
+        let fetcher = fetcher_shard(shard.id, shard.count(), leader, source.fetchers(shard));
         let replicas = (self.by_fetcher.borrow_mut().entry((source, fetcher)))
             .or_insert_with(|| Replicas::start(shard, source, fetcher))
             .clone();
@@ -169,7 +182,7 @@ mod tests {
                 leader: BrokerId(1),
                 is_for_added,
             };
-            [0, 2, 3, 5, 9, 100].map(|brokers| source.fetchers(brokers))
+            [0, 2, 3, 5, 9, 100].map(|brokers| source.default_fetchers(brokers))
         };
         assert_eq!(fetchers(false), [32, 32, 16, 8, 4, 4]);
         assert_eq!(fetchers(true), [4; 6]);

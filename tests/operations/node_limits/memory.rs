@@ -139,6 +139,29 @@ fn one_request_of_all_shards_exceeds_the_limit() {
     );
 }
 
+#[test]
+fn a_follower_catches_up_within_the_limit() {
+    const PARTITIONS: i32 = 96;
+    let mut cluster = start_cluster(&settings("16"));
+    cluster.create_topic("t", PARTITIONS);
+    cluster.wait_until_settled();
+    assert!(cluster[3].stop().success());
+    cluster.wait_until_gone(3);
+    let records = batch(&[&vec![7; 50_000]]);
+    for leader in [1, 2] {
+        let mut client = cluster[leader].connect();
+        (0..20).for_each(|_| drop(produce_to_all(&mut client, "t", PARTITIONS, &records)));
+    }
+    cluster[3].start_again();
+    cluster.wait_until_settled();
+
+    let follower = &cluster[3];
+    let stored = MetricsPage::of(follower).sum("kafka_log_log_size", &[("topic", "t")]);
+    assert_eq!(stored as usize, 20 * PARTITIONS as usize * records.len());
+    let freed_bytes = (follower.peak_bytes()).saturating_sub(follower.resident_bytes());
+    assert!(freed_bytes <= 2 * LIMIT_BYTES as u64, "{freed_bytes} bytes");
+}
+
 /// Each consumer gets more than its socket takes, and behind that the newest small batches.
 fn start_with_consumers_that_do_not_read() -> (Node, Vec<TcpStream>) {
     const PARTITIONS: i32 = 16;

@@ -46,7 +46,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(4);
 
 /// Like Kafka's `ReplicaFetcherThread`, without its work on logs.
 pub(super) struct ReplicaFetcher {
-    source: Source,
+    pub(super) source: Source,
     pub(super) table: RefCell<FetchTable>,
     /// The topics of a session that has their names.
     pub(super) topic_ids: RefCell<HashMap<Arc<str>, Uuid>>,

@@ -139,7 +139,7 @@ impl ReplicaFetcher {
         let mut request = FetchRequest {
             max_wait_ms: wait.as_millis() as i32,
             min_bytes: settings.fetch_bytes_min,
-            max_bytes: settings.fetch_response_bytes_max,
+            max_bytes: self.source.response_bytes_max(shard),
             session_id: session.id,
             session_epoch: session.epoch,
             topics: topics.into_iter().map(topic).collect(),
