@@ -90,7 +90,8 @@ impl Load {
         load
     }
 
-    fn spawn(topic: &'static str, shape: Shape, node: &Node) -> Load {
+    /// Returns at once.
+    pub fn spawn(topic: &'static str, shape: Shape, node: &Node) -> Load {
         let (requests, (running, stop)) = (Arc::new(AtomicUsize::new(0)), mpsc::channel());
         let (mut client, process) = (node.connect(), node.process_id());
         let request_bytes = shape.partitions as usize * shape.value_bytes;

@@ -3,6 +3,7 @@
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 
+use chiplog_tests::journal_load::SMALL;
 use chiplog_tests::raw::{Body, PRODUCE};
 
 use super::*;
@@ -39,9 +40,14 @@ fn journals_leave_a_small_disk_to_the_topics() {
     let setup = with_shards("16").set("log.dirs", directory.to_str().unwrap());
     let node = start(setup, SYNCED);
     node.create_topic("other", 1);
-    let acknowledged = Load::start(&node, &directory).stop();
-    let taken_bytes = free_bytes - disk.available_bytes();
-    assert!(taken_bytes < free_bytes / 4, "{taken_bytes} bytes");
+    let load = Load::spawn(TOPIC, SMALL, &node);
+    reach("all partitions use a journal", SOON, || {
+        let taken_bytes = free_bytes - disk.available_bytes();
+        assert!(taken_bytes < free_bytes / 4, "{taken_bytes} bytes");
+        let has_marker = |it| !journal_files(&directory.join(format!("{TOPIC}-{it}"))).is_empty();
+        (0..SMALL.partitions).all(has_marker).then_some(())
+    });
+    let acknowledged = load.stop();
     let produced = produce_to(&mut node.connect(), "other", &batch(&[b"value"]));
     assert_eq!(produced.unwrap(), (0, 0));
     assert_eq!(acknowledged.count_lost(&node), 0);
