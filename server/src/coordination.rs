@@ -15,6 +15,7 @@ pub mod groups;
 pub(crate) mod high_watermarks;
 pub mod internal_topic;
 mod load;
+mod peer_queue;
 pub(crate) mod producer_ids;
 mod rebalance_logging;
 mod remote_verification;
@@ -46,8 +47,10 @@ use node::TopicIdPartition;
 use protocol::batch::Compression;
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
+use protocol::messages::add_partitions_to_txn::AddPartitionsToTxnTransaction;
 
 use groups::GroupCoordinator;
+use peer_queue::Queues;
 use transactions::Transactions;
 
 /// The state machine's response, or the error that kept the request from reaching it.
@@ -134,8 +137,9 @@ pub struct ShardCoordinators {
     groups: CoordinatorDriversByPartition<GroupCoordinator>,
     transactions: CoordinatorDriversByPartition<Transactions>,
     shares: CoordinatorDriversByPartition<Store>,
-    share_requests: share_state::Queues,
-    verifications: remote_verification::RemoteVerifications,
+    share_requests: Queues<coordinator::share::state::Request>,
+    verifications: Queues<AddPartitionsToTxnTransaction<'static>>,
+    markers: Queues<send_markers::MarkersOfLeader>,
     /// The rebalances so far, by the type of their group.
     pub rebalances: [Cell<u64>; GroupType::ALL.len()],
 }

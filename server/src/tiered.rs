@@ -28,7 +28,7 @@ use std::sync::atomic::Ordering;
 
 use broker::outbound::connection::OutboundError;
 use broker::partition::Partition;
-use broker::peers::{PeerError, Peers};
+use broker::peers::PeerError;
 use broker::shard::role_change_hooks::ReplicaRoleChangeListener;
 use broker::shard::services::PerShardService;
 use broker::shard::task_lock::TaskLock;
@@ -55,8 +55,6 @@ pub struct Tiered {
     restores: [TaskLock; restore::PARTITIONS_MAX],
     /// The segments that this shard has begun to copy, and has not tried to record as finished.
     unfinished: RefCell<HashMap<TopicIdPartition, Arc<Segment>>>,
-    /// To the leaders of the metadata topic.
-    connections: Peers,
     same_store: same_store::SameStore,
     comparisons: compare::Comparisons,
     writers: writers::Writers,

@@ -1,14 +1,14 @@
-//! Single requests of a shard to other brokers of the cluster, such as those of its coordinators.
+//! Single requests of a node to other brokers of the cluster, such as those of its coordinators.
 //!
-//! Brokers process the requests of a connection one after the other, and markers wait for replicas.
-//! So there is a connection for each API of each broker. The first request opens it, and the next
-//! one after an error replaces it.
+//! Brokers process the requests of a connection one after the other, and markers wait for replicas. So there is a
+//! connection for each API of each broker. One shard has all connections to a broker ([`shard_for`]), so that their number
+//! does not grow with the shards. The first request opens a connection, and the next one after an error replaces it.
 
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use protocol::api::ApiKey;
 use protocol::ids::BrokerId;
@@ -17,8 +17,9 @@ use ring::event::{First, first_of};
 
 use crate::outbound::connection::{OutboundError, ResponseFrame, VersionedConnection};
 use crate::outbound::endpoint::endpoint_of;
-use crate::shard::Shard;
 use crate::shard::services::PerShardService;
+use crate::shard::task_lock::TaskLock;
+use crate::shard::{Shard, ShardId};
 
 /// Why a request to another broker got no response.
 #[derive(Debug, thiserror::Error)]
@@ -30,40 +31,74 @@ pub enum PeerError {
     Left,
     #[error(transparent)]
     Connection(#[from] OutboundError),
+    /// The request has waited for another one's attempt to connect, which has failed with this error.
+    #[error("{0}")]
+    NotOpened(String),
     /// It is of a release without this version.
     #[error("it does not support version {1} of {0:?}")]
     Unsupported(ApiKey, i16),
 }
 
-/// The connections of one shard, by broker and API.
+/// A node's connections to the other brokers.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Peers {
+    Common,
+    /// For the metadata topic of tiered storage, whose fetches wait for records.
+    Tiered,
+}
+
+/// The connections that one shard has for its node.
 #[derive(Default)]
-pub struct Peers {
-    connected: RefCell<HashMap<(BrokerId, ApiKey), Rc<VersionedConnection>>>,
+pub struct PeerConnections {
+    slots: RefCell<HashMap<(Peers, BrokerId, ApiKey), Rc<Slot>>>,
     /// Brokers whose last request failed.
     failing: RefCell<HashSet<BrokerId>>,
 }
 
-impl PerShardService for Peers {}
+impl PerShardService for PeerConnections {}
+
+/// The place of one connection.
+#[derive(Default)]
+struct Slot {
+    opening: TaskLock,
+    connection: RefCell<Option<Rc<VersionedConnection>>>,
+    /// When the last attempt to connect has failed, and why.
+    failure: RefCell<Option<(Instant, String)>>,
+}
+
+/// The shard that sends the node's requests to `broker`.
+pub fn shard_for(shard: &Shard, broker: BrokerId) -> ShardId {
+    ShardId(broker.0.unsigned_abs() as usize % shard.count())
+}
 
 impl Peers {
     /// Sends a request in the newest of `versions` that the broker has, and waits for the response up to
-    /// `request.timeout.ms`. The first failure of a broker is logged.
+    /// `request.timeout.ms`.
     pub async fn send_request(
-        &self,
+        self,
+        shard: &Rc<Shard>,
+        broker: BrokerId,
+        api: (ApiKey, RangeInclusive<i16>),
+        encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError> + Send + 'static,
+    ) -> Result<ResponseFrame, PeerError> {
+        let send = async move |there: Rc<Shard>| self.send(&there, broker, api, encode).await;
+        shard.run_on(shard_for(shard, broker), send).await
+    }
+
+    /// The same for a coordinator that already runs on the broker's shard. The first failure of a broker is logged.
+    pub async fn send_for_coordinator(
         shard: &Shard,
         broker: BrokerId,
         (api, versions): (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Result<ResponseFrame, PeerError> {
-        let response = self
-            .try_send_request(shard, broker, (api, versions), encode)
-            .await;
+        let response = Self::Common.send(shard, broker, (api, versions), encode);
+        let response = response.await;
+        let mut failing = shard.service::<PeerConnections>().failing.borrow_mut();
         match &response {
-            Ok(_) | Err(PeerError::Unsupported(..)) => {
-                self.failing.borrow_mut().remove(&broker);
-            }
+            Ok(_) | Err(PeerError::Unsupported(..)) => _ = failing.remove(&broker),
             Err(error) => {
-                if self.failing.borrow_mut().insert(broker) && !shard.is_stopping() {
+                if failing.insert(broker) && !shard.is_stopping() {
                     tracing::warn!(
                         broker = broker.0,
                         request = ?api,
@@ -76,16 +111,21 @@ impl Peers {
         response
     }
 
-    /// Like [`Self::send_request`], without a line in the log.
-    pub async fn try_send_request(
-        &self,
+    async fn send(
+        self,
         shard: &Shard,
         broker: BrokerId,
         (api, versions): (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Result<ResponseFrame, PeerError> {
+        assert_eq!(shard.id, shard_for(shard, broker));
+        let (slots, key) = (
+            &shard.service::<PeerConnections>().slots,
+            (self, broker, api),
+        );
+        let slot = slots.borrow_mut().entry(key).or_default().clone();
         let sent = async {
-            let peer = self.connection(shard, broker, api).await?;
+            let peer = slot.connection(shard, broker).await?;
             let unsupported = PeerError::Unsupported(api, *versions.start());
             let supported = peer.versions_of(api);
             let newest = supported.and_then(|all| versions.rev().find(|it| all.contains(it)));
@@ -96,27 +136,36 @@ impl Peers {
         match first_of(sent, left(shard, broker)).await {
             First::A(response) => response,
             First::B(()) => {
-                self.connected.borrow_mut().remove(&(broker, api));
+                slots.borrow_mut().remove(&key);
                 Err(PeerError::Left)
             }
         }
     }
+}
 
+impl Slot {
+    /// Requests that arrive during an attempt to connect share its outcome.
     async fn connection(
         &self,
         shard: &Shard,
         broker: BrokerId,
-        api: ApiKey,
     ) -> Result<Rc<VersionedConnection>, PeerError> {
-        let known = self.connected.borrow().get(&(broker, api)).cloned();
+        let arrived = ring::timer::now();
+        let _turn = self.opening.lock().await;
+        let known = self.connection.borrow().clone();
         if let Some(peer) = known.filter(|peer| !peer.connection.is_closed()) {
             return Ok(peer);
         }
+        if let Some((_, cause)) = self.failure.borrow().as_ref().filter(|it| it.0 > arrived) {
+            return Err(PeerError::NotOpened(cause.clone()));
+        }
         let endpoint = endpoint_of(shard, broker).ok_or(PeerError::Unknown)?;
-        let peer = Rc::new(VersionedConnection::open(&shard.node, &endpoint).await?);
-        // Concurrent requests may each open a connection. The last one is kept.
-        let mut connected = self.connected.borrow_mut();
-        connected.insert((broker, api), peer.clone());
+        let opened = VersionedConnection::open(&shard.node, &endpoint).await;
+        let peer = Rc::new(opened.inspect_err(|error| {
+            let failure = (ring::timer::now(), error.to_string());
+            self.failure.replace(Some(failure));
+        })?);
+        self.connection.replace(Some(peer.clone()));
         Ok(peer)
     }
 }

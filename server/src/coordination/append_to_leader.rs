@@ -34,11 +34,11 @@ impl Append<'_> {
     pub async fn send(
         self,
         shard: &Rc<Shard>,
-        connections: &Peers,
+        peers: Peers,
     ) -> Result<Result<Offset, ErrorCode>, PeerError> {
         let (error, base) = match self.leader == shard.node.broker_id {
             true => self.append_here(shard).await,
-            false => self.produce(shard, connections).await?,
+            false => self.produce(shard, peers).await?,
         };
         Ok((error == ErrorCode::None).then_some(base).ok_or(error))
     }
@@ -62,27 +62,30 @@ impl Append<'_> {
 
     async fn produce(
         self,
-        shard: &Shard,
-        connections: &Peers,
+        shard: &Rc<Shard>,
+        peers: Peers,
     ) -> Result<(ErrorCode, Offset), PeerError> {
-        let data = PartitionProduceData {
-            index: self.key.partition.0,
-            records: Some(Records::Bytes(self.batch[..].into())),
+        let (topic, batch) = (self.topic.to_owned(), self.batch);
+        let encode = move |encoder: &mut WireEncoder, version| {
+            let data = PartitionProduceData {
+                index: self.key.partition.0,
+                records: Some(Records::Bytes(batch[..].into())),
+            };
+            let timeout = self.deadline.saturating_duration_since(ring::timer::now());
+            let request = ProduceRequest {
+                transactional_id: None,
+                acks: -1,
+                timeout_ms: timeout.as_millis() as i32,
+                topic_data: vec![TopicProduceData {
+                    name: topic.into(),
+                    partition_data: vec![data],
+                    ..Default::default()
+                }],
+            };
+            request.encode(encoder, version)
         };
-        let timeout = self.deadline.saturating_duration_since(ring::timer::now());
-        let request = ProduceRequest {
-            transactional_id: None,
-            acks: -1,
-            timeout_ms: timeout.as_millis() as i32,
-            topic_data: vec![TopicProduceData {
-                name: self.topic.into(),
-                partition_data: vec![data],
-                ..Default::default()
-            }],
-        };
-        let encode = |encoder: &mut WireEncoder, version| request.encode(encoder, version);
-        let response = connections
-            .try_send_request(shard, self.leader, (ApiKey::Produce, 3..=9), encode)
+        let response = peers
+            .send_request(shard, self.leader, (ApiKey::Produce, 3..=9), encode)
             .await?;
         let response = response.decode(ProduceResponse::decode)?;
         let outcome = response

@@ -84,7 +84,7 @@ async fn ask_shards(shard: &Rc<Shard>, keys: Vec<TopicIdPartition>) -> Offsets {
 
 /// Adds what the leader knows, and returns the last error.
 async fn ask_broker(
-    shard: &Shard,
+    shard: &Rc<Shard>,
     leader: BrokerId,
     topics: Topics<'_>,
     offsets: &mut Offsets,
@@ -96,7 +96,7 @@ async fn ask_broker(
         ..Default::default()
     };
     let topics = topics.into_iter().map(|(name, indexes)| ListOffsetsTopic {
-        name: name.into(),
+        name: name.to_owned().into(),
         partitions: indexes.into_iter().map(partition).collect(),
     });
     let request = ListOffsetsRequest {
@@ -104,8 +104,8 @@ async fn ask_broker(
         topics: topics.collect(),
         ..Default::default()
     };
-    let (peers, api) = (shard.service::<Peers>(), (ApiKey::ListOffsets, 1..=7));
-    let sent = peers.try_send_request(shard, leader, api, |to, version| {
+    let api = (ApiKey::ListOffsets, 1..=7);
+    let sent = Peers::Common.send_request(shard, leader, api, move |to, version| {
         request.encode(to, version)
     });
     let received = sent.await.map_err(|it| it.to_string())?;

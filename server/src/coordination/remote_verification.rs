@@ -1,11 +1,7 @@
 //! Verifies with the transaction coordinator on another broker that partitions are part of a producer's
 //! transaction, or adds them (KIP-890).
-//!
-//! A broker serves the requests of a connection one after the other, and adding waits for replicas. So a shard has one
-//! request in flight to each broker, and the transactions that arrive meanwhile share the next one.
 
-use std::cell::RefCell;
-use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use broker::outbound::connection::error_of;
@@ -21,25 +17,9 @@ use protocol::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnResult,
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
-use ring::event::OneshotSender;
 
 use super::ShardCoordinators;
-
-/// The transactions of one request.
-const TRANSACTIONS_MAX: usize = 256;
-
-/// A transaction that waits for the next request, and where its result goes.
-type Queued = (
-    AddPartitionsToTxnTransaction<'static>,
-    OneshotSender<Verification>,
-);
-
-/// The verifications of one shard that are not sent yet.
-#[derive(Default)]
-pub struct RemoteVerifications {
-    /// A broker has a queue while a task sends to it. Each element belongs to a client's request in progress.
-    queues: RefCell<HashMap<BrokerId, VecDeque<Queued>>>,
-}
+use super::peer_queue::{self, Element, Queues, Results};
 
 /// Asks the coordinator. With version 2 that is repeated for a while if the previous transaction has not ended.
 pub async fn verify(
@@ -51,13 +31,7 @@ pub async fn verify(
     let settings = &shard.config.transactions;
     let deadline = ring::timer::now() + settings.add_partitions_wait_max;
     loop {
-        let (sender, result) = ring::event::oneshot();
-        enqueue(
-            shard,
-            coordinator,
-            (requested(transaction, partitions), sender),
-        );
-        let result = result
+        let result = peer_queue::send(shard, coordinator, requested(transaction, partitions))
             .await
             .unwrap_or(Err(ErrorCode::CoordinatorNotAvailable));
         let is_concurrent =
@@ -72,81 +46,59 @@ pub async fn verify(
     }
 }
 
-fn enqueue(shard: &Rc<Shard>, coordinator: BrokerId, queued: Queued) {
-    let mut queues = ShardCoordinators::of(shard)
-        .verifications
-        .queues
-        .borrow_mut();
-    let is_sending = queues.contains_key(&coordinator);
-    queues.entry(coordinator).or_default().push_back(queued);
-    drop(queues);
-    if !is_sending {
-        ring::spawn(send_queued(shard.clone(), coordinator));
+impl Element for AddPartitionsToTxnTransaction<'static> {
+    type Queue = ();
+    type Key = String;
+    type Result = Verification;
+
+    const COUNT_MAX: usize = 256;
+
+    fn queues(coordinators: &ShardCoordinators) -> &Queues<Self> {
+        &coordinators.verifications
     }
-}
 
-/// Sends requests until the queue is empty. A transaction whose sender is dropped gets COORDINATOR_NOT_AVAILABLE.
-async fn send_queued(shard: Rc<Shard>, coordinator: BrokerId) {
-    let queues = &ShardCoordinators::of(&shard).verifications.queues;
-    loop {
-        let next = take_next(queues.borrow_mut().entry(coordinator).or_default());
-        // After a failure the rest would only wait for the same timeout again.
-        if next.is_empty() || send_request(&shard, coordinator, next).await.is_none() {
-            let rest = queues.borrow_mut().remove(&coordinator);
-            return drop(rest);
-        }
+    fn queue(&self) {}
+
+    fn key(&self) -> String {
+        self.transactional_id.to_string()
     }
-}
 
-/// The transactions of the next request, in which an id may occur only once.
-fn take_next(queue: &mut VecDeque<Queued>) -> Vec<Queued> {
-    let mut ids = HashSet::new();
-    let first = queue.iter().take(TRANSACTIONS_MAX);
-    let count = first
-        .take_while(|(it, _)| ids.insert(it.transactional_id.as_ref()))
-        .count();
-    queue.drain(..count).collect()
-}
+    fn partitions(&self) -> usize {
+        self.topics.iter().map(|it| it.partitions.len()).sum()
+    }
 
-/// Returns `None` without a valid response.
-async fn send_request(shard: &Shard, coordinator: BrokerId, queued: Vec<Queued>) -> Option<()> {
-    let (transactions, senders): (Vec<_>, Vec<_>) = queued.into_iter().unzip();
-    let request = AddPartitionsToTxnRequest {
-        transactions,
-        ..Default::default()
-    };
-    let peers = shard.service::<Peers>();
-    let api = (
-        ApiKey::AddPartitionsToTxn,
-        ADD_PARTITIONS_TO_TXN..=ADD_PARTITIONS_TO_TXN,
-    );
-    let encode = |encoder: &mut _, version| request.encode(encoder, version);
-    let received = match peers.send_request(shard, coordinator, api, encode).await {
-        Ok(received) => received,
-        // As in Kafka, transactions are not verified until the coordinator is upgraded. Adding cannot be skipped.
-        Err(PeerError::Unsupported(..)) => {
-            for (transaction, sender) in request.transactions.iter().zip(senders) {
-                let skipped = transaction.verify_only.then(Vec::new);
-                sender.send(skipped.ok_or(ErrorCode::UnsupportedVersion));
+    async fn send(shard: &Shard, to: BrokerId, transactions: Vec<Self>) -> Option<Results<Self>> {
+        let request = AddPartitionsToTxnRequest {
+            transactions,
+            ..Default::default()
+        };
+        let for_all = |result: &dyn Fn(&Self) -> Verification| {
+            let all = request.transactions.iter();
+            Some(all.map(|it| (it.key(), result(it))).collect())
+        };
+        let api = (
+            ApiKey::AddPartitionsToTxn,
+            ADD_PARTITIONS_TO_TXN..=ADD_PARTITIONS_TO_TXN,
+        );
+        let encode = |encoder: &mut _, version| request.encode(encoder, version);
+        let received = match Peers::send_for_coordinator(shard, to, api, encode).await {
+            Ok(received) => received,
+            // As in Kafka, transactions are not verified until the coordinator is upgraded. Adding cannot be skipped.
+            Err(PeerError::Unsupported(..)) => {
+                let unsupported = ErrorCode::UnsupportedVersion;
+                return for_all(&|it| it.verify_only.then(Vec::new).ok_or(unsupported));
             }
-            return Some(());
+            Err(_) => return None,
+        };
+        let response = received.decode(AddPartitionsToTxnResponse::decode).ok()?;
+        let results = response.results_by_transaction.iter();
+        let results = results.map(|it| (it.transactional_id.to_string(), Ok(rejections(it))));
+        match error_of(response.error_code) {
+            ErrorCode::None => Some(results.collect()),
+            ErrorCode::ClusterAuthorizationFailed => for_all(&|_| Err(ErrorCode::InvalidTxnState)),
+            error => for_all(&|_| Err(error)),
         }
-        Err(_) => return None,
-    };
-    let response = received.decode(AddPartitionsToTxnResponse::decode).ok()?;
-    let results = response.results_by_transaction.iter();
-    let results: HashMap<&str, _> = results.map(|it| (&*it.transactional_id, it)).collect();
-    for (transaction, sender) in request.transactions.iter().zip(senders) {
-        let result = results.get(&*transaction.transactional_id);
-        sender.send(match error_of(response.error_code) {
-            ErrorCode::None => result
-                .map(|it| rejections(it))
-                .ok_or(ErrorCode::CoordinatorNotAvailable),
-            ErrorCode::ClusterAuthorizationFailed => Err(ErrorCode::InvalidTxnState),
-            error => Err(error),
-        });
     }
-    Some(())
 }
 
 fn rejections(result: &AddPartitionsToTxnResult<'_>) -> Vec<(TxnTopicPartition, ErrorCode)> {
@@ -185,24 +137,5 @@ fn requested(
         producer_epoch: transaction.producer.epoch.0,
         verify_only: !transaction.version.bumps_epoch(),
         topics,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_request_has_each_id_once() {
-        let queued = |id: &'static str| {
-            let transaction = AddPartitionsToTxnTransaction {
-                transactional_id: id.into(),
-                ..Default::default()
-            };
-            (transaction, ring::event::oneshot().0)
-        };
-        let mut queue = VecDeque::from(["a", "b", "a", "c", "c"].map(queued));
-        let counts = [(); 4].map(|()| take_next(&mut queue).len());
-        assert_eq!(counts, [2, 2, 1, 0]);
     }
 }

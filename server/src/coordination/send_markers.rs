@@ -1,8 +1,9 @@
 //! Sends the commit or abort markers of a transaction to the leaders of its partitions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
+use broker::outbound::connection::error_of;
 use broker::peers::Peers;
 use broker::shard::Shard;
 use config::request_versions::WRITE_TXN_MARKERS;
@@ -13,11 +14,20 @@ use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::write_txn_markers::{
-    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+    WritableTxnMarker, WritableTxnMarkerResult, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+    WriteTxnMarkersResponse,
 };
 
+use super::ShardCoordinators;
 use super::append_markers::{self, TxnMarker};
 use super::internal_topic::leader_of;
+use super::peer_queue::{self, Element, Queues, Results};
+
+/// The markers of a transaction for the partitions that another broker leads.
+pub struct MarkersOfLeader {
+    marker: TxnMarker,
+    partitions: Vec<TxnTopicPartition>,
+}
 
 /// Writes markers. Returns the error code of each partition, in any order.
 pub async fn write_markers(
@@ -45,19 +55,20 @@ pub async fn write_markers(
     let own = by_leader.remove(&shard.node.broker_id).unwrap_or_default();
     let mut pending = Vec::with_capacity(by_leader.len());
     for (leader, partitions) in by_leader {
-        let (sender, received) = ring::event::oneshot();
-        let shard = shard.clone();
-        ring::spawn(async move {
-            sender.send(send_request(&shard, leader, marker, partitions).await);
-        });
-        pending.push(received);
+        let element = MarkersOfLeader {
+            marker,
+            partitions: partitions.clone(),
+        };
+        pending.push((partitions, peer_queue::send(shard, leader, element)));
     }
     let targets = own.iter().map(|it| (marker, &*it.topic, it.partition));
     let errors = append_markers::write(shard, targets).await;
     results.extend(own.into_iter().zip(errors));
-    for received in pending {
-        let received = received.await;
-        results.extend(received.expect("each broker's task sends its results"));
+    for (partitions, errors) in pending {
+        // Without a response, there may be another leader soon.
+        let unanswered = || vec![ErrorCode::NotLeaderOrFollower; partitions.len()];
+        let errors = errors.await.unwrap_or_else(unanswered);
+        results.extend(partitions.into_iter().zip(errors));
     }
     for (partition, error) in &results {
         log(marker, partition, *error);
@@ -65,61 +76,89 @@ pub async fn write_markers(
     results
 }
 
-/// Sends WriteTxnMarkers to another broker for the partitions that it leads.
-async fn send_request(
-    shard: &Rc<Shard>,
-    leader: BrokerId,
-    marker: TxnMarker,
-    partitions: Vec<TxnTopicPartition>,
-) -> Vec<(TxnTopicPartition, ErrorCode)> {
-    let request = request(marker, &partitions);
-    let peers = shard.service::<Peers>();
-    let api = (ApiKey::WriteTxnMarkers, WRITE_TXN_MARKERS);
-    let encode = |encoder: &mut _, version| request.encode(encoder, version);
-    let received = peers.send_request(shard, leader, api, encode).await;
-    let response = received
-        .as_ref()
-        .map(|it| it.decode(WriteTxnMarkersResponse::decode));
-    let error_of = |partition: &TxnTopicPartition| {
-        // Without a response, there may be another leader soon.
-        let Ok(Ok(response)) = &response else {
-            return ErrorCode::NotLeaderOrFollower;
-        };
-        match error_in(response, partition) {
-            // The leader may not know of its new partition yet.
-            ErrorCode::UnknownTopicOrPartition => ErrorCode::NotLeaderOrFollower,
-            error => error,
-        }
-    };
-    let errors: Vec<_> = partitions.iter().map(error_of).collect();
-    partitions.into_iter().zip(errors).collect()
-}
+impl Element for MarkersOfLeader {
+    type Queue = ();
+    /// The producer id.
+    type Key = i64;
+    /// One for each partition, in their order.
+    type Result = Vec<ErrorCode>;
 
-fn request(marker: TxnMarker, partitions: &[TxnTopicPartition]) -> WriteTxnMarkersRequest<'_> {
-    let of_topics = partitions.chunk_by(|a, b| a.topic == b.topic);
-    let topics = of_topics.map(|partitions| WritableTxnMarkerTopic {
-        name: (&*partitions[0].topic).into(),
-        partition_indexes: partitions.iter().map(|it| it.partition.0).collect(),
-    });
-    WriteTxnMarkersRequest {
-        markers: vec![WritableTxnMarker {
-            producer_id: marker.producer.id.0,
-            producer_epoch: marker.producer.epoch.0,
-            transaction_result: marker.result == TransactionResult::Commit,
-            topics: topics.collect(),
-            coordinator_epoch: marker.coordinator_epoch,
-            transaction_version: marker.version.level(),
-        }],
+    const COUNT_MAX: usize = 1_000;
+
+    fn queues(coordinators: &ShardCoordinators) -> &Queues<Self> {
+        &coordinators.markers
+    }
+
+    fn queue(&self) {}
+
+    fn key(&self) -> i64 {
+        self.marker.producer.id.0
+    }
+
+    fn partitions(&self) -> usize {
+        self.partitions.len()
+    }
+
+    async fn send(shard: &Shard, leader: BrokerId, elements: Vec<Self>) -> Option<Results<Self>> {
+        let request = WriteTxnMarkersRequest {
+            markers: elements.iter().map(Self::requested).collect(),
+        };
+        let api = (ApiKey::WriteTxnMarkers, WRITE_TXN_MARKERS);
+        let encode = |encoder: &mut _, version| request.encode(encoder, version);
+        let received = Peers::send_for_coordinator(shard, leader, api, encode).await;
+        let received = received.ok()?;
+        let response = received.decode(WriteTxnMarkersResponse::decode).ok()?;
+        let errors = errors_in(&response.markers);
+        let error_for = |producer, of: &TxnTopicPartition| {
+            match errors.get(&(producer, &*of.topic, of.partition.0)) {
+                // The leader may not know of its new partition yet.
+                Some(ErrorCode::UnknownTopicOrPartition) => ErrorCode::NotLeaderOrFollower,
+                error => error.copied().unwrap_or(ErrorCode::UnknownServerError),
+            }
+        };
+        let results = elements.iter().map(|element| {
+            let (producer, partitions) = (element.key(), element.partitions.iter());
+            (
+                producer,
+                partitions.map(|it| error_for(producer, it)).collect(),
+            )
+        });
+        Some(results.collect())
     }
 }
 
-fn error_in(response: &WriteTxnMarkersResponse<'_>, of: &TxnTopicPartition) -> ErrorCode {
-    let mut topics = response.markers.iter().flat_map(|marker| &marker.topics);
-    let topic = topics.find(|topic| topic.name == *of.topic);
-    let mut partitions = topic.into_iter().flat_map(|topic| &topic.partitions);
-    let partition = partitions.find(|it| it.partition_index == of.partition.0);
-    let error = partition.and_then(|it| ErrorCode::from_code(it.error_code));
-    error.unwrap_or(ErrorCode::UnknownServerError)
+impl MarkersOfLeader {
+    fn requested(&self) -> WritableTxnMarker<'_> {
+        let of_topics = self.partitions.chunk_by(|a, b| a.topic == b.topic);
+        let topics = of_topics.map(|partitions| WritableTxnMarkerTopic {
+            name: (&*partitions[0].topic).into(),
+            partition_indexes: partitions.iter().map(|it| it.partition.0).collect(),
+        });
+        WritableTxnMarker {
+            producer_id: self.marker.producer.id.0,
+            producer_epoch: self.marker.producer.epoch.0,
+            transaction_result: self.marker.result == TransactionResult::Commit,
+            topics: topics.collect(),
+            coordinator_epoch: self.marker.coordinator_epoch,
+            transaction_version: self.marker.version.level(),
+        }
+    }
+}
+
+/// The error codes by producer id, topic and partition.
+fn errors_in<'a>(
+    results: &'a [WritableTxnMarkerResult<'_>],
+) -> HashMap<(i64, &'a str, i32), ErrorCode> {
+    let mut errors = HashMap::new();
+    for result in results {
+        for topic in &result.topics {
+            for partition in &topic.partitions {
+                let key = (result.producer_id, &*topic.name, partition.partition_index);
+                errors.insert(key, error_of(partition.error_code));
+            }
+        }
+    }
+    errors
 }
 
 fn log(marker: TxnMarker, partition: &TxnTopicPartition, error: ErrorCode) {

@@ -9,7 +9,6 @@ use coordinator::share::state::{Key, Refusal, Request, State};
 use coordinator::share::store::{Prune, Settings, Store};
 use protocol::error::ErrorCode;
 use protocol::topic_name::SHARE_GROUP_STATE;
-pub(super) use remote::Queues;
 
 use broker::partition::Partition;
 use broker::shard::Shard;
@@ -18,7 +17,7 @@ use node::TopicIdPartition;
 
 use super::{
     CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDriversByPartition,
-    HostedCoordinatorStateMachine, ShardCoordinators, call_coordinators,
+    HostedCoordinatorStateMachine, ShardCoordinators, call_coordinators, peer_queue,
 };
 use crate::coordination::internal_topic::{ensure, leader_of};
 
@@ -126,7 +125,7 @@ async fn attempt(shard: &Rc<Shard>, open: &[(usize, Request)], results: &mut [Ou
                 local.push((partition, request.clone()));
                 places.push(*at);
             }
-            Ok((_, broker)) => sent.push((*at, remote::send(shard, broker, request.clone()))),
+            Ok((_, broker)) => sent.push((*at, peer_queue::send(shard, broker, request.clone()))),
             Err(_) => results[*at] = Err(ErrorCode::CoordinatorNotAvailable.into()),
         }
     }

@@ -6,6 +6,8 @@
 //! After a change the broker waits for the controller's high watermark. Looking for the change itself would fail
 //! whenever another client has changed the same again.
 
+use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker::handlers::{ErrorResponseFn, RequestOrdering};
@@ -28,8 +30,8 @@ const RESPONSE_BYTES_ON_SHARD_MAX: usize = 64 * 1024;
 
 /// Forwards the request unchanged. `error_response` responds if the controller does not.
 pub async fn whole(
-    shard: &Shard,
-    status: &KraftBrokerStatus,
+    shard: &Rc<Shard>,
+    status: &Arc<KraftBrokerStatus>,
     request: &ApiRequest,
     error_response: ErrorResponseFn,
 ) -> RequestOutcome {
@@ -52,8 +54,8 @@ pub async fn whole(
 
 /// Sends `frame`, which has the request's API and version, as its client. Returns the body of the response.
 pub async fn send_frame(
-    shard: &Shard,
-    status: &KraftBrokerStatus,
+    shard: &Rc<Shard>,
+    status: &Arc<KraftBrokerStatus>,
     request: &ApiRequest,
     frame: Bytes,
 ) -> Result<Bytes, ForwardingError> {
@@ -98,8 +100,8 @@ pub fn codec_failure(error: impl Into<OutboundError>) -> ForwardingError {
 }
 
 async fn controller_response(
-    shard: &Shard,
-    status: &KraftBrokerStatus,
+    shard: &Rc<Shard>,
+    status: &Arc<KraftBrokerStatus>,
     request: &ApiRequest,
 ) -> Result<WireEncoder, ForwardingError> {
     let body = send_frame(shard, status, request, request.frame.clone()).await?;

@@ -62,7 +62,7 @@ fn owner_of(shard: &Shard, patch: &Patch) -> Option<(TopicIdPartition, broker::s
     Some((key, shard.owner_if_placed(&key)?))
 }
 
-async fn mend(shard: &Shard, key: TopicIdPartition, patch: Patch, directory: usize) -> Outcome {
+async fn mend(shard: &Rc<Shard>, key: TopicIdPartition, patch: Patch, directory: usize) -> Outcome {
     let partition = shard.partition(&key).ok_or("the partition is offline")?;
     // Replicas may differ beyond it.
     if patch.missing().end > partition.high_watermark() {
@@ -88,7 +88,7 @@ async fn mend(shard: &Shard, key: TopicIdPartition, patch: Patch, directory: usi
 }
 
 async fn fill(
-    shard: &Shard,
+    shard: &Rc<Shard>,
     key: TopicIdPartition,
     source: BrokerId,
     mut patch: Patch,
@@ -107,11 +107,8 @@ async fn fill(
             }],
             ..Default::default()
         };
-        let (peers, api) = (
-            shard.service::<Peers>(),
-            (ApiKey::Fetch, FETCH_VERSION..=FETCH_VERSION),
-        );
-        let sent = peers.try_send_request(shard, source, api, |out, version| {
+        let api = (ApiKey::Fetch, FETCH_VERSION..=FETCH_VERSION);
+        let sent = Peers::Common.send_request(shard, source, api, move |out, version| {
             request.encode(out, version)
         });
         let frame = sent.await.map_err(|it| it.to_string())?;

@@ -175,7 +175,7 @@ impl Target {
             deadline: ring::timer::now() + TIMEOUT,
         };
         let reason = |what: &str| about(&self.topic, &format!("broker {} {what}", self.leader));
-        let result = match append.send(shard, shard.service::<Peers>()).await {
+        let result = match append.send(shard, Peers::Common).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => {
                 let failure = if is_final(error) {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use broker::connection::registry::ConnectionRegistry;
 use broker::fetch::Fetches;
 use broker::handlers::Handlers;
-use broker::peers::Peers;
+use broker::peers::PeerConnections;
 use broker::produce::Produces;
 use broker::replica_fetcher::ReplicaFetcherManager;
 use broker::shard::services::PerShardServiceRegistry;
@@ -49,7 +49,7 @@ pub fn of_shard(
         .with(OnceCell::<Rc<Produces>>::new())
         .with(OnceCell::<Rc<Fetches>>::new())
         .with::<&dyn Handlers>(&ServerHandlers)
-        .with(Peers::default())
+        .with(PeerConnections::default())
         .with(ConnectionRegistry::default())
         .with(ShardCoordinators::default())
         .with(SharePartitions::default())

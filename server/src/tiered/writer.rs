@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use broker::peers::Peers;
 use broker::shard::Shard;
 use bytes::Bytes;
 use node::{TopicIdPartition, clock};
@@ -16,7 +17,7 @@ use protocol::ids::Offset;
 use protocol::topic_name::REMOTE_LOG_METADATA;
 use tiering::{Event, Index, Segment, State, metadata_partition};
 
-use super::{Error, Tiered, remote};
+use super::{Error, remote};
 use crate::coordination::append_to_leader::Append;
 use crate::coordination::internal_topic::leader_of;
 
@@ -118,9 +119,8 @@ async fn append_once(
         batch,
         deadline,
     };
-    let connections = &shard.service::<Tiered>().connections;
     append
-        .send(shard, connections)
+        .send(shard, Peers::Tiered)
         .await?
         .map_err(Error::Metadata)
 }

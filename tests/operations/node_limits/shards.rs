@@ -9,8 +9,10 @@ use chiplog_tests::cluster::{Cluster, POLL};
 use chiplog_tests::journal_load::journal_files;
 use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::Node;
-use chiplog_tests::raw::batch;
+use chiplog_tests::raw::{Body, CREATE_TOPICS, PRODUCE, batch};
+use chiplog_tests::share::find_coordinator;
 use chiplog_tests::state::{SOON, reach_in_steps};
+use chiplog_tests::transactional::TransactionalProducer;
 
 use super::{produce_to_all, start_cluster, start_node};
 use crate::metrics_page::MetricsPage;
@@ -142,7 +144,11 @@ fn journals_and_syncs_of_a_node() {
 
 /// The established connections to the listeners of all brokers.
 fn connections(cluster: &Cluster) -> usize {
-    let ports = Vec::from_iter(cluster.brokers().map(|it| format!(":{:04X}", it.port())));
+    connections_to(cluster.brokers().map(Node::port))
+}
+
+fn connections_to(ports: impl Iterator<Item = u16>) -> usize {
+    let ports = Vec::from_iter(ports.map(|port| format!(":{port:04X}")));
     let table = |name| fs::read_to_string(format!("/proc/net/{name}")).unwrap_or_default();
     let is_counted = |line: &&str| {
         let fields = Vec::from_iter(line.split_whitespace());
@@ -183,4 +189,64 @@ fn connections_between_three_nodes() {
             (connections(&cluster) == expected).then_some(())
         });
     }
+}
+
+/// Each transaction has another coordinator's shard, and writes through another shard of another broker.
+#[test]
+fn transactions_of_all_shards_share_the_connections_between_nodes() {
+    const TRANSACTION: i8 = 1;
+    for shards in SHARDS {
+        let cluster = start_cluster(&[
+            ("num.shards", &shards.to_string()),
+            ("transaction.state.log.num.partitions", "50"),
+            ("max.connections.per.ip", "50"),
+        ]);
+        cluster.create_topic("keyed", 3 * shards);
+        let described = cluster[1].describe().unwrap();
+        for partition in 0..3 * shards {
+            let id = format!("producer-{partition}");
+            let coordinator = &cluster[find_coordinator(&cluster[1], TRANSACTION, &id)];
+            let producer = TransactionalProducer::initialise(coordinator, &id);
+            let mut client = coordinator.connect();
+            producer.add(&mut client, "keyed", &[partition]);
+            let leader = &cluster[described.leader("keyed", partition).unwrap()];
+            let request = producer.produce("keyed", &[(partition, producer.batch(0, &[b"value"]))]);
+            let mut response = leader.connect().ask(PRODUCE, 3, &request);
+            let _topic_and_partition = (response.i32(), response.string(), response.i64());
+            assert_eq!(response.i16(), 0, "partition {partition}");
+            producer.end(&mut client, true);
+            producer.wait_until_complete(&mut client);
+        }
+        // Each node has its fetchers to each other one, a connection for verifications, and one for markers.
+        let expected = 3 * 2 * (shards.min(16) as usize + 2);
+        println!("{shards} shards: {} connections", connections(&cluster));
+        reach_in_steps(POLL, "only those of the nodes are left", SOON, || {
+            (connections(&cluster) <= expected).then_some(())
+        });
+    }
+}
+
+#[test]
+fn forwarded_requests_of_all_shards_share_four_connections() {
+    const SHARDS: usize = 64;
+    let cluster = start_cluster(&[("num.shards", &SHARDS.to_string())]);
+    let controller = cluster.active_controller();
+    let address = cluster.quorum().address(controller);
+    let port = address.rsplit_once(':').unwrap().1.parse().unwrap();
+    let connections = || connections_to([port].into_iter());
+    let before = connections();
+
+    let broker = &cluster[controller % 3 + 1];
+    let mut clients = Vec::from_iter((0..2 * SHARDS).map(|_| broker.connect()));
+    let topic = Body::new().i32(1).string("t").i32(1).i16(3).i32(0).i32(0);
+    let validate_only = topic.i32(30_000).i8(1);
+    for client in &mut clients {
+        let mut response = client.ask(CREATE_TOPICS, 2, &validate_only);
+        let _throttle_time_and_topic = (response.i32(), response.i32(), response.string());
+        assert_eq!(response.i16(), 0);
+    }
+    println!("{before} connections, then {}", connections());
+    reach_in_steps(POLL, "four connections were added", SOON, || {
+        (connections() <= before + 4).then_some(())
+    });
 }

@@ -65,15 +65,14 @@ pub async fn handle(
     request.respond(&response, ApiVersionsResponse::encode)
 }
 
-async fn redeem_at(shard: &Shard, node: BrokerId, ticket: &str) -> Result<(), String> {
+async fn redeem_at(shard: &Rc<Shard>, node: BrokerId, ticket: &str) -> Result<(), String> {
     let request = ApiVersionsRequest {
         client_software_name: REDEEM.into(),
-        client_software_version: ticket.into(),
+        client_software_version: ticket.to_owned().into(),
         ..Default::default()
     };
-    let encode = |encoder: &mut _, version| request.encode(encoder, version);
-    let peers = shard.service::<Peers>();
-    let sent = peers.try_send_request(shard, node, (ApiKey::ApiVersions, 3..=3), encode);
+    let encode = move |encoder: &mut _, version| request.encode(encoder, version);
+    let sent = Peers::Common.send_request(shard, node, (ApiKey::ApiVersions, 3..=3), encode);
     let received = ring::timer::timeout(REDEEM_TIMEOUT, sent).await;
     let received = received.map_err(|_| format!("broker {node} does not respond"))?;
     let received = received.map_err(|error| format!("broker {node}: {error}"))?;

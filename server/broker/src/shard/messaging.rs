@@ -11,7 +11,7 @@
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -19,7 +19,7 @@ use std::task::{Context, Poll, ready};
 
 use node::metrics::scalars::ShardCounterKind;
 use node::state::integer_hash_map::TrustedKeyMap;
-use ring::event::{OneshotReceiver, OneshotSender, oneshot};
+use ring::event::{First, OneshotReceiver, OneshotSender, first_of, oneshot};
 use ring::mailbox::MailboxSender;
 
 use crate::shard::{Shard, ShardId};
@@ -119,6 +119,34 @@ impl<A> Drop for PendingShardResponse<A> {
     }
 }
 
+/// The result of [`Shard::run_on`]. Dropping it ends the task.
+#[must_use]
+pub struct PendingTask<A> {
+    result: PendingShardResponse<A>,
+    on: ShardId,
+}
+
+impl<A> Future for PendingTask<A> {
+    type Output = A;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<A> {
+        let result = ready!(Pin::new(&mut self.result).poll(context));
+        self.result.call = None;
+        Poll::Ready(result)
+    }
+}
+
+impl<A> Drop for PendingTask<A> {
+    fn drop(&mut self) {
+        if let Some((outbox, call)) = &self.result.call {
+            let key = (outbox.own_id, *call);
+            let end = move |there: &Rc<Shard>| drop(there.outbox.tasks.borrow_mut().remove(&key));
+            // If the mailbox is full, the task runs to its end. This also runs while the runtime ends, so it cannot retry.
+            let _ = outbox.senders[self.on.0].try_send(Box::new(end));
+        }
+    }
+}
+
 /// Sends one shard's messages to the mailboxes of the others.
 pub struct ShardOutbox {
     own_id: ShardId,
@@ -128,6 +156,8 @@ pub struct ShardOutbox {
     backlog: Cell<usize>,
     calls: RefCell<TrustedKeyMap<u64, Box<dyn Any>>>,
     next_call: Cell<u64>,
+    /// The tasks of [`Shard::run_on`] that run on this shard, by their requester and its call. Removing one ends it.
+    tasks: RefCell<HashMap<(ShardId, u64), OneshotSender<()>>>,
 }
 
 impl ShardOutbox {
@@ -141,6 +171,7 @@ impl ShardOutbox {
             backlog: Cell::new(0),
             calls: RefCell::default(),
             next_call: Cell::new(0),
+            tasks: RefCell::default(),
         })
     }
 
@@ -248,6 +279,27 @@ impl Shard {
         let serve = move |shard: &Rc<Shard>| request.serve(shard, handle.done(shard));
         channel.post(to, Box::new(serve));
         pending
+    }
+
+    /// Starts a task on shard `on`. Unlike a [`Task`], it ends when its result is no longer awaited, as it would on this shard.
+    pub fn run_on<A: Send + 'static>(
+        self: &Rc<Self>,
+        on: ShardId,
+        task: impl AsyncFnOnce(Rc<Shard>) -> A + Send + 'static,
+    ) -> PendingTask<A> {
+        let (address, result) = self.promise();
+        self.post_to(on, move |there| {
+            let (there, key) = (there.clone(), (address.requester, address.call));
+            let (running, ended) = oneshot();
+            there.outbox.tasks.borrow_mut().insert(key, running);
+            ring::spawn(async move {
+                if let First::B(result) = first_of(ended, task(there.clone())).await {
+                    there.outbox.tasks.borrow_mut().remove(&key);
+                    address.done(&there).put(result);
+                }
+            });
+        });
+        PendingTask { result, on }
     }
 
     /// Sends a request to every shard, and then waits for all responses, which are in the order of the shards.

@@ -1,8 +1,8 @@
 //! Passes requests that clients have caused to the active KRaft controller (KIP-590).
 //!
-//! Each shard has one connection for them, opened at its first request. Requests are sent one at a time, in the
-//! order of their arrival, since a controller serves a connection that way. A request is repeated until an active
-//! controller responds, so as in Kafka it may meet its own first attempt.
+//! Each of the first four shards has one connection for them, opened at its first request, and the other shards share these.
+//! Requests are sent one at a time, in the order of their arrival, since a controller serves a connection that way.
+//! A request is repeated until an active controller responds, so as in Kafka it may meet its own first attempt.
 //!
 //! The controller responds before this broker has read the change in the metadata log. So it is also asked for its
 //! high watermark, and the result is held until all shards have installed that offset.
@@ -11,13 +11,15 @@ pub mod auto_topic_creation;
 pub mod envelope;
 
 use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker::outbound::backoff::RetryBackoff;
 use broker::outbound::connection::{CONNECT_TIMEOUT, OutboundError, ResponseFrame, error_of};
-use broker::shard::Shard;
 use broker::shard::services::PerShardService;
 use broker::shard::task_lock::TaskLock;
+use broker::shard::{Shard, ShardId};
 use logging::rate_limit::LineLimit;
 use node::state::kraft_status::KraftBrokerStatus;
 use protocol::api::ApiKey;
@@ -36,7 +38,9 @@ use crate::inter_broker::kraft_controller_connection::KraftControllerConnection;
 /// How long a request waits for its turn and is repeated, as in Kafka.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
-/// The number of requests that wait on one shard.
+/// Kafka has one, on which a slow request delays all others.
+const CONNECTIONS_MAX: usize = 4;
+/// The number of requests that wait for one connection.
 const WAITING_REQUESTS_MAX: usize = 1024;
 /// How long a result is held for the controller's high watermark, and as long for the image with that offset.
 const OWN_IMAGE_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -111,8 +115,8 @@ pub struct KraftRequestForwarder {
 impl PerShardService for KraftRequestForwarder {}
 
 /// A request to the active controller, which can be sent several times.
-trait RepeatableControllerRequest {
-    type Response;
+trait RepeatableControllerRequest: Send + 'static {
+    type Response: Send + 'static;
 
     /// The API and its newest version.
     const API: (ApiKey, i16);
@@ -125,6 +129,17 @@ trait RepeatableControllerRequest {
 
 /// Sends a request to the active controller and returns its response. Callers log errors.
 async fn send<R: RepeatableControllerRequest>(
+    shard: &Rc<Shard>,
+    status: &Arc<KraftBrokerStatus>,
+    request: R,
+    effect: ForwardedRequestEffect,
+) -> Result<R::Response, ForwardingError> {
+    let (on, status) = (ShardId(shard.id.0 % CONNECTIONS_MAX), status.clone());
+    let send = async move |there: Rc<Shard>| send_here(&there, &status, &request, effect).await;
+    shard.run_on(on, send).await
+}
+
+async fn send_here<R: RepeatableControllerRequest>(
     shard: &Shard,
     status: &KraftBrokerStatus,
     request: &R,

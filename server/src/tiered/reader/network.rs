@@ -1,9 +1,11 @@
 //! Reads the partitions of the metadata topic that another broker leads: as a consumer, with the listener and the login between brokers.
 
 use std::collections::HashMap;
+use std::rc::Rc;
 use std::time::Instant;
 
 use broker::outbound::connection::error_of;
+use broker::peers::Peers;
 use broker::shard::Shard;
 use node::TopicIdPartition;
 use node::state::remote_logs::Cursor;
@@ -21,7 +23,7 @@ use protocol::wire::{Records, WireEncoder};
 
 use super::{CHUNK_BYTES, INTERVAL, on_batches, on_error, on_log_start, on_truncation};
 use crate::coordination::internal_topic;
-use crate::tiered::{Error, Tiered, remote, succeeded};
+use crate::tiered::{Error, remote, succeeded};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -34,14 +36,14 @@ struct Source {
 }
 
 struct Reader<'a> {
-    shard: &'a Shard,
+    shard: &'a Rc<Shard>,
     leader: BrokerId,
     /// A partition with an error would end each fetch at once.
     paused_until: HashMap<TopicIdPartition, Instant>,
 }
 
 /// Returns when there is nothing to read from this broker, or it does not respond.
-pub async fn follow(shard: &Shard, leader: BrokerId) {
+pub async fn follow(shard: &Rc<Shard>, leader: BrokerId) {
     let mut reader = Reader {
         shard,
         leader,
@@ -98,10 +100,9 @@ impl Reader<'_> {
             topics,
             ..Default::default()
         };
-        let encode = |encoder: &mut WireEncoder, version| request.encode(encoder, version);
-        let connections = &self.shard.service::<Tiered>().connections;
-        let response = connections
-            .try_send_request(
+        let encode = move |encoder: &mut WireEncoder, version| request.encode(encoder, version);
+        let response = Peers::Tiered
+            .send_request(
                 self.shard,
                 self.leader,
                 (ApiKey::ListOffsets, 5..=7),
@@ -152,10 +153,9 @@ impl Reader<'_> {
             topics: vec![topic],
             ..Default::default()
         };
-        let encode = |encoder: &mut WireEncoder, version| request.encode(encoder, version);
-        let connections = &self.shard.service::<Tiered>().connections;
-        let response = connections
-            .try_send_request(self.shard, self.leader, (ApiKey::Fetch, 13..=13), encode)
+        let encode = move |encoder: &mut WireEncoder, version| request.encode(encoder, version);
+        let response = Peers::Tiered
+            .send_request(self.shard, self.leader, (ApiKey::Fetch, 13..=13), encode)
             .await?;
         let response = response.decode(FetchResponse::decode)?;
         succeeded(error_of(response.error_code))?;

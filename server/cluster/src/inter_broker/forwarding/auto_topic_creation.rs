@@ -94,7 +94,7 @@ pub async fn create_as_given(
         let (shard, effect) = (own_shard, ForwardedRequestEffect::Changes);
         let response = match envelope {
             Some(envelope) => send_in_envelope(&shard, &status, envelope).await,
-            None => super::send(&shard, &status, &request, effect).await,
+            None => super::send(&shard, &status, request, effect).await,
         };
         let pending = shard.service::<PendingAutoTopicCreations>();
         pending.remove(&names);
@@ -191,8 +191,8 @@ fn in_envelope(
 }
 
 async fn send_in_envelope(
-    shard: &Shard,
-    status: &KraftBrokerStatus,
+    shard: &Rc<Shard>,
+    status: &Arc<KraftBrokerStatus>,
     envelope: Result<EnvelopedClientRequest, EncodeError>,
 ) -> Result<CreateTopicsResponse<'static>, ForwardingError> {
     let failed = |error: OutboundError| ForwardingError::Failed(error.into());

@@ -3,6 +3,8 @@
 
 use std::borrow::Cow;
 use std::net::IpAddr;
+use std::rc::Rc;
+use std::sync::Arc;
 
 use broker::outbound::connection::{OutboundError, ResponseFrame, error_of};
 use broker::shard::Shard;
@@ -39,9 +41,9 @@ pub struct EnvelopedClientRequest {
 impl EnvelopedClientRequest {
     /// Returns the body of the controller's response.
     pub async fn send(
-        &self,
-        shard: &Shard,
-        status: &KraftBrokerStatus,
+        self,
+        shard: &Rc<Shard>,
+        status: &Arc<KraftBrokerStatus>,
         effect: ForwardedRequestEffect,
     ) -> Result<Bytes, ForwardingError> {
         if self.frame.len() > REQUEST_BYTES_MAX {

@@ -97,8 +97,8 @@ fn validate(shard: &Shard, resource: &ResourceConfigChanges) -> Result<(), ApiEr
 }
 
 async fn send(
-    shard: &Shard,
-    status: &KraftBrokerStatus,
+    shard: &Rc<Shard>,
+    status: &Arc<KraftBrokerStatus>,
     request: &ApiRequest,
     resources: &[&ResourceConfigChanges],
     validate_only: bool,
