@@ -2,5 +2,6 @@
 
 pub mod backoff;
 pub mod connection;
+pub(crate) mod connection_shard;
 pub mod endpoint;
 pub mod probe;

@@ -1,8 +1,8 @@
 //! Single requests of a node to other brokers of the cluster, such as those of its coordinators.
 //!
-//! Brokers process the requests of a connection one after the other, and markers wait for replicas. So there is a
-//! connection for each API of each broker. One shard has all connections to a broker ([`shard_for`]), so that their number
-//! does not grow with the shards. The first request opens a connection, and the next one after an error replaces it.
+//! Brokers process the requests of a connection one after the other, and markers wait for replicas. So each API
+//! has its own connections to each broker, which all shards share ([`shard_for`]).
+//! The first request opens a connection, and the next one after an error replaces it.
 
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
@@ -16,6 +16,7 @@ use protocol::wire::{EncodeError, WireEncoder};
 use ring::event::{First, first_of};
 
 use crate::outbound::connection::{OutboundError, ResponseFrame, VersionedConnection};
+use crate::outbound::connection_shard::connection_shard;
 use crate::outbound::endpoint::endpoint_of;
 use crate::shard::services::PerShardService;
 use crate::shard::task_lock::TaskLock;
@@ -66,9 +67,15 @@ struct Slot {
     failure: RefCell<Option<(Instant, String)>>,
 }
 
-/// The shard that sends the node's requests to `broker`.
-pub fn shard_for(shard: &Shard, broker: BrokerId) -> ShardId {
-    ShardId(broker.0.unsigned_abs() as usize % shard.count())
+/// The shard that sends this shard's requests of an API to `broker`.
+pub fn shard_for(shard: &Shard, broker: BrokerId, api: ApiKey) -> ShardId {
+    let connections = match api {
+        // Every transaction and acknowledgement waits for these, and they wait for replicas. Kafka has one connection,
+        // on which each request waits for the slowest partition of the one before.
+        ApiKey::AddPartitionsToTxn | ApiKey::WriteTxnMarkers | ApiKey::WriteShareGroupState => 4,
+        _ => 1,
+    };
+    connection_shard(shard.id, shard.count(), broker, connections)
 }
 
 impl Peers {
@@ -81,11 +88,12 @@ impl Peers {
         api: (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError> + Send + 'static,
     ) -> Result<ResponseFrame, PeerError> {
+        let on = shard_for(shard, broker, api.0);
         let send = async move |there: Rc<Shard>| self.send(&there, broker, api, encode).await;
-        shard.run_on(shard_for(shard, broker), send).await
+        shard.run_on(on, send).await
     }
 
-    /// The same for a coordinator that already runs on the broker's shard. The first failure of a broker is logged.
+    /// The same for a coordinator that already runs on the connection's shard. The first failure of a broker is logged.
     pub async fn send_for_coordinator(
         shard: &Shard,
         broker: BrokerId,
@@ -118,7 +126,7 @@ impl Peers {
         (api, versions): (ApiKey, RangeInclusive<i16>),
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Result<ResponseFrame, PeerError> {
-        assert_eq!(shard.id, shard_for(shard, broker));
+        assert_eq!(shard.id, shard_for(shard, broker, api));
         let (slots, key) = (
             &shard.service::<PeerConnections>().slots,
             (self, broker, api),

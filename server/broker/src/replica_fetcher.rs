@@ -1,5 +1,5 @@
 //! Replicates the logs of partitions that this node follows. The size of the cluster limits the number of its fetchers,
-//! whatever the number of shards. A fetcher has one connection, runs on one shard, and serves a fixed part of the shards (`fetcher_shard`).
+//! whatever the number of shards. A fetcher has one connection, runs on one shard, and serves a fixed part of the shards (`outbound/connection_shard`).
 //! Replicas that a reassignment adds have further fetchers until they have caught up (`Source`).
 //!
 //! A fetcher (`fetch_loop`) knows only positions. The shard that owns a partition decides about its log (`replicas`), and
@@ -38,6 +38,7 @@ use protocol::ids::BrokerId;
 
 use self::fetch_loop::ReplicaFetcher;
 use self::replicas::Replicas;
+use crate::outbound::connection_shard::connection_shard;
 use crate::partition::Partition;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::services::PerShardService;
@@ -140,7 +141,7 @@ impl ReplicaFetcherManager {
             leader,
             is_for_added: partition.is_added_and_catching_up(),
         };
-        let fetcher = fetcher_shard(shard.id, shard.count(), leader, source.fetchers(shard));
+        let fetcher = connection_shard(shard.id, shard.count(), leader, source.fetchers(shard));
         let replicas = (self.by_fetcher.borrow_mut().entry((source, fetcher)))
             .or_insert_with(|| Replicas::start(shard, source, fetcher))
             .clone();
@@ -161,18 +162,8 @@ impl ReplicaFetcherManager {
     }
 }
 
-/// The shard that fetches from `leader` for `owner`. Shards whose numbers differ by a multiple of `fetchers` share a
-/// fetcher, and those for different leaders run on different ones of them. With few shards each has its own.
-fn fetcher_shard(owner: ShardId, shards: usize, leader: BrokerId, fetchers: usize) -> ShardId {
-    let first = owner.0 % fetchers;
-    let sharing = (shards - first).div_ceil(fetchers);
-    ShardId(first + fetchers * (leader.0.unsigned_abs() as usize % sharing))
-}
-
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]
@@ -186,17 +177,5 @@ mod tests {
         };
         assert_eq!(fetchers(false), [32, 32, 16, 8, 4, 4]);
         assert_eq!(fetchers(true), [4; 6]);
-    }
-
-    #[test]
-    fn a_leader_has_a_limited_number_of_fetchers_on_shards_of_its_own() {
-        let used = |shards, leader| {
-            let fetcher = |owner| fetcher_shard(ShardId(owner), shards, BrokerId(leader), 4).0;
-            Vec::from_iter(BTreeSet::from_iter((0..shards).map(fetcher)))
-        };
-        assert_eq!(used(2, 1), [0, 1]);
-        assert_eq!(used(6, 1), [2, 3, 4, 5]);
-        assert_eq!(used(64, 1), [4, 5, 6, 7]);
-        assert_eq!(used(64, 2), [8, 9, 10, 11]);
     }
 }

@@ -1,8 +1,8 @@
-//! Collects what the coordinators of all shards have for another broker, so that it shares requests.
+//! Collects what the coordinators of several shards have for another broker, so that it shares requests.
 //!
 //! A broker may serve the requests of a connection one after the other, and each of these waits for replicas. So, as in Kafka,
 //! one request of a queue is in flight, and the elements that arrive meanwhile share the next one. A queue is on the shard
-//! that has the connections to its broker.
+//! that has its connection.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -12,6 +12,7 @@ use std::rc::Rc;
 use broker::peers;
 use broker::shard::Shard;
 use broker::shard::messaging::PendingTask;
+use protocol::api::ApiKey;
 use protocol::ids::BrokerId;
 use ring::event::{OneshotSender, oneshot};
 
@@ -22,8 +23,8 @@ const PARTITIONS_MAX: usize = 4096;
 
 /// A part of a request to another broker.
 pub trait Element: Send + Sized + 'static {
-    /// What the elements of a request have in common.
-    type Queue: Clone + Eq + Hash;
+    /// What the elements of a request have in common, besides their API.
+    type Queue: Clone + Eq + Hash + Send;
     /// What names an element in the response. A request has each key once.
     type Key: Ord;
     type Result: Send + 'static;
@@ -33,7 +34,7 @@ pub trait Element: Send + Sized + 'static {
 
     fn queues(coordinators: &ShardCoordinators) -> &Queues<Self>;
 
-    fn queue(&self) -> Self::Queue;
+    fn queue(&self) -> (ApiKey, Self::Queue);
 
     fn key(&self) -> Self::Key;
 
@@ -48,7 +49,7 @@ pub type Results<E> = Vec<(<E as Element>::Key, <E as Element>::Result)>;
 
 /// Each element belongs to a task that waits for its result.
 type Queued<E> = (E, OneshotSender<<E as Element>::Result>);
-type Destination<E> = (BrokerId, <E as Element>::Queue);
+type Destination<E> = (BrokerId, ApiKey, <E as Element>::Queue);
 
 /// The elements on one shard that are not sent yet. A queue exists while a task sends it.
 pub struct Queues<E: Element>(RefCell<HashMap<Destination<E>, VecDeque<Queued<E>>>>);
@@ -65,14 +66,15 @@ pub fn send<E: Element>(
     broker: BrokerId,
     element: E,
 ) -> PendingTask<Option<E::Result>> {
-    shard.run_on(peers::shard_for(shard, broker), async move |there| {
+    let (api, queue) = element.queue();
+    shard.run_on(peers::shard_for(shard, broker, api), async move |there| {
         let (sender, result) = oneshot();
         let queues = &E::queues(ShardCoordinators::of(&there)).0;
         let start = |to: &Destination<E>| {
             ring::spawn(send_queued::<E>(there.clone(), to.clone()));
             VecDeque::new()
         };
-        (queues.borrow_mut().entry((broker, element.queue())))
+        (queues.borrow_mut().entry((broker, api, queue)))
             .or_insert_with_key(start)
             .push_back((element, sender));
         result.await

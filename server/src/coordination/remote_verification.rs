@@ -57,7 +57,9 @@ impl Element for AddPartitionsToTxnTransaction<'static> {
         &coordinators.verifications
     }
 
-    fn queue(&self) {}
+    fn queue(&self) -> (ApiKey, ()) {
+        (ApiKey::AddPartitionsToTxn, ())
+    }
 
     fn key(&self) -> String {
         self.transactional_id.to_string()

@@ -89,7 +89,9 @@ impl Element for MarkersOfLeader {
         &coordinators.markers
     }
 
-    fn queue(&self) {}
+    fn queue(&self) -> (ApiKey, ()) {
+        (ApiKey::WriteTxnMarkers, ())
+    }
 
     fn key(&self) -> i64 {
         self.marker.producer.id.0

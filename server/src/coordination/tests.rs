@@ -373,3 +373,30 @@ fn a_marker_waits_for_a_pending_image_that_may_have_its_partition() {
         }
     });
 }
+
+#[test]
+fn a_task_on_a_shard_is_cancelled_with_its_result() {
+    with_broker(async |broker| {
+        let (sender, mut mailbox) = ring::mailbox::channel(4);
+        let outbox = ShardOutbox::new(ShardId(0), vec![sender]);
+        let (node, image) = (broker.shard.node.clone(), broker.shard.image());
+        let shard = Shard::new(ShardId(0), node, outbox, image, Default::default(), &[]);
+        assert_eq!(shard.run_on(shard.id, async |_| 7).await, 7);
+
+        let in_task = Arc::new(());
+        let is_running = Arc::downgrade(&in_task);
+        let result = shard.run_on(shard.id, async move |_| {
+            let _in_task = in_task;
+            std::future::pending::<()>().await;
+        });
+        ring::yield_now().await;
+        assert!(is_running.upgrade().is_some());
+
+        drop(result);
+        let mut messages = Vec::new();
+        assert_eq!(mailbox.recv_batch(&mut messages).await, 1);
+        messages.into_iter().for_each(|message| message(&shard));
+        ring::yield_now().await;
+        assert!(is_running.upgrade().is_none());
+    });
+}

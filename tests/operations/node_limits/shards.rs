@@ -191,7 +191,7 @@ fn connections_between_three_nodes() {
     }
 }
 
-/// Each transaction has another coordinator's shard, and writes through another shard of another broker.
+/// Each transaction writes through another shard, on a broker that is not its coordinator.
 #[test]
 fn transactions_of_all_shards_share_the_connections_between_nodes() {
     const TRANSACTION: i8 = 1;
@@ -199,17 +199,22 @@ fn transactions_of_all_shards_share_the_connections_between_nodes() {
         let cluster = start_cluster(&[
             ("num.shards", &shards.to_string()),
             ("transaction.state.log.num.partitions", "50"),
-            ("max.connections.per.ip", "50"),
+            // 50 for each of the other two nodes, which share an address.
+            ("max.connections.per.ip", "100"),
         ]);
         cluster.create_topic("keyed", 3 * shards);
         let described = cluster[1].describe().unwrap();
+        let mut ids = (0..).map(|number| {
+            let id = format!("producer-{number}");
+            (find_coordinator(&cluster[1], TRANSACTION, &id), id)
+        });
         for partition in 0..3 * shards {
-            let id = format!("producer-{partition}");
-            let coordinator = &cluster[find_coordinator(&cluster[1], TRANSACTION, &id)];
+            let leader = described.leader("keyed", partition).unwrap();
+            let (coordinator, id) = ids.find(|it| it.0 != leader).unwrap();
+            let (coordinator, leader) = (&cluster[coordinator], &cluster[leader]);
             let producer = TransactionalProducer::initialise(coordinator, &id);
             let mut client = coordinator.connect();
             producer.add(&mut client, "keyed", &[partition]);
-            let leader = &cluster[described.leader("keyed", partition).unwrap()];
             let request = producer.produce("keyed", &[(partition, producer.batch(0, &[b"value"]))]);
             let mut response = leader.connect().ask(PRODUCE, 3, &request);
             let _topic_and_partition = (response.i32(), response.string(), response.i64());
@@ -217,8 +222,8 @@ fn transactions_of_all_shards_share_the_connections_between_nodes() {
             producer.end(&mut client, true);
             producer.wait_until_complete(&mut client);
         }
-        // Each node has its fetchers to each other one, a connection for verifications, and one for markers.
-        let expected = 3 * 2 * (shards.min(16) as usize + 2);
+        // Each node has its fetchers to each other one, up to four connections for verifications, and as many for markers.
+        let expected = 3 * 2 * (shards.min(16) + 2 * shards.min(4)) as usize;
         println!("{shards} shards: {} connections", connections(&cluster));
         reach_in_steps(POLL, "only those of the nodes are left", SOON, || {
             (connections(&cluster) <= expected).then_some(())

@@ -95,7 +95,9 @@ impl ReplicaFetcher {
         self.end_unfit_session(&mut table, version);
         let (session, positions) = table.next_request();
         let mut topics: BTreeMap<Uuid, Vec<FetchPartition>> = BTreeMap::new();
-        let range = settings.fetch_bytes_max..=settings.partition_bytes_max(round_trip);
+        let max_bytes = self.source.response_bytes_max(shard);
+        let most = settings.partition_bytes_max(round_trip).min(max_bytes);
+        let range = settings.fetch_bytes_max.min(most)..=most;
         let wanted = positions
             .into_iter()
             .zip(table.sizes(&session.named, range));
@@ -139,7 +141,7 @@ impl ReplicaFetcher {
         let mut request = FetchRequest {
             max_wait_ms: wait.as_millis() as i32,
             min_bytes: settings.fetch_bytes_min,
-            max_bytes: self.source.response_bytes_max(shard),
+            max_bytes,
             session_id: session.id,
             session_epoch: session.epoch,
             topics: topics.into_iter().map(topic).collect(),

@@ -5,7 +5,7 @@
 //! each other cannot block each other.
 //!
 //! Invariants: messages from one shard to another keep their order. A request gets exactly one response; if
-//! its sender is dropped without one, the requesting shard panics.
+//! its sender is dropped without one, the requesting shard panics. A task of [`Shard::run_on`] gives none once it is cancelled.
 //!
 //! Requests are closures. Produce and Fetch send `lists` instead.
 
@@ -119,7 +119,7 @@ impl<A> Drop for PendingShardResponse<A> {
     }
 }
 
-/// The result of [`Shard::run_on`]. Dropping it ends the task.
+/// The result of [`Shard::run_on`]. Dropping it cancels the task.
 #[must_use]
 pub struct PendingTask<A> {
     result: PendingShardResponse<A>,
@@ -141,8 +141,13 @@ impl<A> Drop for PendingTask<A> {
         if let Some((outbox, call)) = &self.result.call {
             let key = (outbox.own_id, *call);
             let end = move |there: &Rc<Shard>| drop(there.outbox.tasks.borrow_mut().remove(&key));
-            // If the mailbox is full, the task runs to its end. This also runs while the runtime ends, so it cannot retry.
-            let _ = outbox.senders[self.on.0].try_send(Box::new(end));
+            if outbox.backlog() > 0 {
+                // The task's start may still wait there.
+                outbox.post(self.on, Box::new(end));
+            } else {
+                // With a full mailbox the task runs to its end. Retrying needs a new task, and the runtime may be ending.
+                let _ = outbox.senders[self.on.0].try_send(Box::new(end));
+            }
         }
     }
 }

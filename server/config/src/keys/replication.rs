@@ -17,7 +17,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("replica.fetch.max.bytes", Int, Some("1048576"), AtLeast(0), READ_ONLY,
         "Bytes that a follower fetches of one partition at a time, and that one step of a move between log directories copies. If not set, a follower fetches more from a distant leader, up to replica.fetch.response.max.bytes."),
     row("replica.fetch.response.max.bytes", Int, Some("10485760"), AtLeast(0), READ_ONLY,
-        "Bytes that a follower fetches at a time."),
+        "Bytes that a follower fetches at a time on each connection. Its connections also divide a quarter of queued.max.request.bytes."),
     row("replica.fetch.min.bytes", Int, Some("1"), Any, READ_ONLY,
         "Bytes that a leader waits for before it answers a follower."),
     row("replica.fetch.wait.max.ms", Int, Some("500"), Any, READ_ONLY,

@@ -15,7 +15,8 @@ use crate::coordination::ShardCoordinators;
 use crate::coordination::peer_queue::{Element, Queues, Results};
 
 impl Element for Request {
-    type Queue = (ApiKey, Arc<str>);
+    /// The group.
+    type Queue = Arc<str>;
     type Key = (Uuid, PartitionIndex);
     type Result = Outcome;
 
@@ -25,7 +26,7 @@ impl Element for Request {
         &coordinators.share_requests
     }
 
-    fn queue(&self) -> Self::Queue {
+    fn queue(&self) -> (ApiKey, Arc<str>) {
         (Codec::of(&self.operation).api, self.key.group.clone())
     }
 
