@@ -63,7 +63,12 @@ fn start_with_features_of_kafka_4() -> Cluster {
     };
     Cluster::start(ClusterOptions {
         metadata: MetadataService::Kraft(quorum),
-        adapt: &|_, setup| share::quick(setup),
+        // The partitions of a killed consumer wait for the end of its session.
+        adapt: &|_, setup| {
+            share::quick(setup)
+                .with("group.share.min.session.timeout.ms", "10000")
+                .with("group.share.session.timeout.ms", "10000")
+        },
         ..ClusterOptions::replicated([BrokerKind::selected(); 3])
     })
 }
