@@ -9,9 +9,11 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::Hash;
 use std::rc::Rc;
 
+use broker::outbound::connection::OutboundError;
 use broker::peers;
 use broker::shard::Shard;
 use broker::shard::messaging::PendingTask;
+use logging::rate_limit::LineLimit;
 use protocol::api::ApiKey;
 use protocol::ids::BrokerId;
 use ring::event::{OneshotSender, oneshot};
@@ -79,6 +81,17 @@ pub fn send<E: Element>(
             .push_back((element, sender));
         result.await
     })
+}
+
+/// The decoded response of `broker`. Logs why it is not valid.
+pub fn valid<T>(broker: BrokerId, api: ApiKey, decoded: Result<T, OutboundError>) -> Option<T> {
+    static LINES: LineLimit = LineLimit::few();
+    let log = |error: &OutboundError| {
+        if let Some(more) = LINES.due((broker, api.code())) {
+            tracing::warn!(%broker, request = ?api, %error, "a broker's response is invalid; retrying{more}");
+        }
+    };
+    decoded.inspect_err(log).ok()
 }
 
 /// Sends requests until the queue is empty. After a failure the rest gets no result either: it would only wait for the same timeout again.

@@ -92,7 +92,8 @@ impl Element for AddPartitionsToTxnTransaction<'static> {
             }
             Err(_) => return None,
         };
-        let response = received.decode(AddPartitionsToTxnResponse::decode).ok()?;
+        let decoded = received.decode(AddPartitionsToTxnResponse::decode);
+        let response = peer_queue::valid(to, ApiKey::AddPartitionsToTxn, decoded)?;
         let results = response.results_by_transaction.iter();
         let results = results.map(|it| (it.transactional_id.to_string(), Ok(rejections(it))));
         match error_of(response.error_code) {

@@ -109,7 +109,8 @@ impl Element for MarkersOfLeader {
         let encode = |encoder: &mut _, version| request.encode(encoder, version);
         let received = Peers::send_for_coordinator(shard, leader, api, encode).await;
         let received = received.ok()?;
-        let response = received.decode(WriteTxnMarkersResponse::decode).ok()?;
+        let decoded = received.decode(WriteTxnMarkersResponse::decode);
+        let response = peer_queue::valid(leader, ApiKey::WriteTxnMarkers, decoded)?;
         let errors = errors_in(&response.markers);
         let error_for = |producer, of: &TxnTopicPartition| {
             match errors.get(&(producer, &*of.topic, of.partition.0)) {

@@ -6,13 +6,12 @@ use broker::peers::Peers;
 use broker::shard::Shard;
 use coordinator::share::state::Request;
 use coordinator::share::wire::Codec;
-use logging::rate_limit::LineLimit;
 use protocol::api::ApiKey;
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
 use super::Outcome;
 use crate::coordination::ShardCoordinators;
-use crate::coordination::peer_queue::{Element, Queues, Results};
+use crate::coordination::peer_queue::{self, Element, Queues, Results};
 
 impl Element for Request {
     /// The group.
@@ -43,13 +42,9 @@ impl Element for Request {
         let api = (codec.api, 0..=codec.api.spec().version_max);
         let encode = |encoder: &mut _, version| (codec.encode_request)(&requests, encoder, version);
         let received = Peers::send_for_coordinator(shard, broker, api, encode).await;
-        let outcomes = received.ok()?.decode(codec.decode_response).inspect_err(|error| {
-            static LINES: LineLimit = LineLimit::few();
-            if let Some(more) = LINES.due(broker) {
-                tracing::warn!(%broker, %error, "a share coordinator's response is invalid; retrying{more}");
-            }
-        });
+        let decoded = received.ok()?.decode(codec.decode_response);
+        let outcomes = peer_queue::valid(broker, codec.api, decoded)?;
         let with_key = |(topic, partition, outcome)| ((topic, partition), outcome);
-        Some(outcomes.ok()?.into_iter().map(with_key).collect())
+        Some(outcomes.into_iter().map(with_key).collect())
     }
 }
