@@ -16,8 +16,9 @@ use protocol::batch::{
     PRODUCER_EPOCH_AT, PRODUCER_ID_AT,
 };
 use protocol::checksum::{crc32c, crc32c_append};
+use protocol::ids::TimestampMs;
 
-use crate::clock::{Nanos, unix_millis};
+use crate::clock::Nanos;
 use crate::payload::PayloadRng;
 
 /// Below this size a CRC is computed from the start, which is faster than combining.
@@ -65,7 +66,7 @@ struct BenchPrecomputedRecordBatch {
     header_bits: Option<[u32; 32]>,
 }
 
-/// What the header of a batch says about its producer.
+/// What a producer writes into the header of a batch. They stay the same when it sends the batch again.
 #[derive(Clone, Copy, Debug)]
 pub struct BenchBatchProducerFields {
     /// The producer id, or -1.
@@ -76,16 +77,21 @@ pub struct BenchBatchProducerFields {
     pub base_sequence: i32,
     /// Whether the batch is part of a transaction.
     pub is_transactional: bool,
+    /// The timestamp of all records.
+    pub timestamp: TimestampMs,
 }
 
 impl BenchBatchProducerFields {
     /// Those of a producer that is not idempotent.
-    pub const NONE: Self = Self {
-        id: -1,
-        epoch: -1,
-        base_sequence: -1,
-        is_transactional: false,
-    };
+    pub fn without_id(timestamp: TimestampMs) -> Self {
+        Self {
+            id: -1,
+            epoch: -1,
+            base_sequence: -1,
+            is_transactional: false,
+            timestamp,
+        }
+    }
 }
 
 /// A batch to send: its header, and a prefix of shared records.
@@ -167,7 +173,7 @@ impl BenchRecordBatchTemplate {
         self.sized(records).records_crc
     }
 
-    /// A batch of a template without keys, with the current time as the timestamp.
+    /// A batch of a template without keys.
     pub fn batch_of(
         &self,
         records: u32,
@@ -297,7 +303,7 @@ fn varint_bytes(length: usize) -> usize {
 
 /// Writes the time and producer fields of a header.
 fn patch(header: &mut [u8; BATCH_OVERHEAD], producer: BenchBatchProducerFields) {
-    let millis = unix_millis().to_be_bytes();
+    let millis = producer.timestamp.0.to_be_bytes();
     if producer.is_transactional {
         let attributes = i16::from_be_bytes([header[ATTRIBUTES_AT], header[ATTRIBUTES_AT + 1]]);
         let attributes = BatchAttributes(attributes).transactional();
@@ -357,6 +363,10 @@ mod tests {
         })
     }
 
+    fn producer() -> BenchBatchProducerFields {
+        BenchBatchProducerFields::without_id(TimestampMs(1_700_000_000_000))
+    }
+
     fn whole(batch: &BenchOutgoingRecordBatch) -> Vec<u8> {
         [&batch.header[..], &batch.records[..batch.records_bytes]].concat()
     }
@@ -371,7 +381,7 @@ mod tests {
                     id: 77,
                     epoch: 3,
                     base_sequence: sequence,
-                    is_transactional: false,
+                    ..producer()
                 };
                 let batch = template.batch_of(records, producer);
                 let bytes = whole(&batch);
@@ -390,7 +400,7 @@ mod tests {
         for compression in Compression::ALL {
             let template = template(100, compression);
             for records in [1, 2, template.records_max()] {
-                let bytes = whole(&template.batch_of(records, BenchBatchProducerFields::NONE));
+                let bytes = whole(&template.batch_of(records, producer()));
                 let view = BatchView::first_of(&bytes).expect("a batch");
                 view.validate_relaxed().expect("valid");
                 assert_eq!(view.compression(), Ok(compression));
@@ -403,7 +413,7 @@ mod tests {
     fn values_begin_with_timestamps() {
         let template = template(100, Compression::None);
         let stamp = |record| Nanos(1_000_000 + record);
-        let batch = template.stamped_batch(70, BenchBatchProducerFields::NONE, stamp);
+        let batch = template.stamped_batch(70, producer(), stamp);
         let bytes = whole(&batch);
         let view = BatchView::first_of(&bytes).expect("a batch");
         view.validate_relaxed().expect("valid");
@@ -425,7 +435,7 @@ mod tests {
             let mut seen = std::collections::HashMap::new();
             for batch in 0..25 {
                 let key = |record| (batch * 8 + record) % 50;
-                let bytes = whole(&template.keyed_batch(8, BenchBatchProducerFields::NONE, key));
+                let bytes = whole(&template.keyed_batch(8, producer(), key));
                 let view = BatchView::first_of(&bytes).expect("a batch");
                 view.validate_relaxed().expect("valid");
                 for record in view.records().expect("plain").map(Result::unwrap) {

@@ -6,14 +6,13 @@
 use std::sync::Arc;
 
 use protocol::batch::{BATCH_OVERHEAD, BatchBuilder, BatchOptions, Compression, NewRecord};
-use protocol::ids::{ProducerEpoch, ProducerId, TimestampMs};
+use protocol::ids::{ProducerEpoch, ProducerId};
 
 use super::plan::{BenchRecordKeys, BenchRecordValues, BenchRunPlan};
 use crate::batch_template::{
     BenchBatchProducerFields, BenchBatchTemplateOptions, BenchOutgoingRecordBatch,
     BenchRecordBatchTemplate,
 };
-use crate::clock::unix_millis;
 
 const KEY_BYTES: u64 = 8;
 /// Attributes, the timestamp delta, the key's length and the number of headers take a byte each. The offset delta and
@@ -201,12 +200,11 @@ impl BenchBatchFactory {
             transactional: producer.is_transactional,
             ..BatchOptions::default()
         });
-        let timestamp = TimestampMs(unix_millis() as i64);
         for record in 0..content.records as usize {
             let key = content.keys.get(record).map(|key| key.to_be_bytes());
             let value = (content.first_value + record as u64) % values.len() as u64;
             builder.append(&NewRecord {
-                timestamp,
+                timestamp: producer.timestamp,
                 key: key.as_ref().map(|key| key.as_slice()),
                 value: Some(&values[value as usize]),
                 headers: &[],
@@ -255,12 +253,14 @@ impl BenchBatchFactory {
 mod tests {
     use super::*;
     use protocol::batch::BatchView;
+    use protocol::ids::TimestampMs;
 
     const PRODUCER: BenchBatchProducerFields = BenchBatchProducerFields {
         id: 7,
         epoch: 2,
         base_sequence: 40,
         is_transactional: true,
+        timestamp: TimestampMs(1_700_000_000_000),
     };
 
     fn check_full_batch(plan: &BenchRunPlan) {
@@ -278,6 +278,7 @@ mod tests {
         view.validate_from_client().expect("valid");
         assert_eq!(view.compression(), Ok(plan.producers.compression));
         assert!(view.header.attributes.is_transactional() && view.header.base_sequence == 40);
+        assert_eq!(view.header.max_timestamp, PRODUCER.timestamp);
         if plan.producers.compression == Compression::None {
             assert!((12_000..=16_384).contains(&bytes.len()), "{}", bytes.len());
         }

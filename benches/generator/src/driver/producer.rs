@@ -4,6 +4,7 @@
 use std::io;
 
 use protocol::error::ErrorCode;
+use protocol::ids::TimestampMs;
 
 use super::broker_link::{BenchBrokerLink, BenchInFlightRequest};
 use super::mailbox::BenchTransactionResponse;
@@ -18,7 +19,7 @@ use super::run_context::RETRY_BACKOFF;
 use super::thread_services::{BenchConnectionToken, BenchLoadThreadServices};
 use super::transactions::BenchProducerTransactions;
 use crate::batch_template::BenchBatchProducerFields;
-use crate::clock::Nanos;
+use crate::clock::{Nanos, unix_millis};
 use crate::connection::BenchConnection;
 use crate::poller::ReadySocket;
 use crate::{BenchError, Result};
@@ -201,8 +202,9 @@ impl BenchWorkloadProducer {
             if batches.is_empty() {
                 break;
             }
+            let timestamp = TimestampMs(unix_millis() as i64);
             for batch in batches.iter_mut().filter(|it| it.sent_at.is_none()) {
-                batch.sent_at = Some(now);
+                (batch.sent_at, batch.timestamp) = (Some(now), timestamp);
                 self.source.add_keys(&mut batch.content);
                 services.sample.accounting.sent += u64::from(batch.content.records);
             }
@@ -212,8 +214,10 @@ impl BenchWorkloadProducer {
                     epoch,
                     base_sequence: batch.base_sequence,
                     is_transactional: self.transactions.is_some(),
+                    timestamp: batch.timestamp,
                 });
-                let fields = fields.unwrap_or(BenchBatchProducerFields::NONE);
+                let fields =
+                    fields.unwrap_or(BenchBatchProducerFields::without_id(batch.timestamp));
                 let Some(template) = factory.template().filter(|_| is_stamped) else {
                     return (batch.partition, factory.build(&batch.content, fields));
                 };

@@ -9,6 +9,7 @@
 use std::collections::VecDeque;
 
 use protocol::batch::sequence_after;
+use protocol::ids::TimestampMs;
 
 use super::batch_factory::{BenchBatchContent, BenchBatchFactory};
 use super::offset_ranges::BenchRecordTimes;
@@ -23,6 +24,8 @@ pub struct BenchPendingBatch {
     pub base_sequence: i32,
     /// When the batch was first sent.
     pub sent_at: Option<Nanos>,
+    /// The same by the wall clock. A broker that gets the batch again must get the same bytes.
+    pub timestamp: TimestampMs,
     /// Its size after compression, once it was sent.
     pub sent_bytes: usize,
     /// Ascends within a partition.
@@ -372,6 +375,7 @@ impl BenchRecordAccumulator {
                 },
                 base_sequence: -1,
                 sent_at: None,
+                timestamp: TimestampMs::NONE,
                 number: self.batch_number_next,
                 sent_bytes: 0,
                 records_max: factory.records_max(queue.value_next),
