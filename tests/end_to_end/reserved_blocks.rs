@@ -5,9 +5,10 @@ use std::fs;
 
 use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::{Node, Setup, Target};
-use chiplog_tests::raw::{batch, produce_to};
+use chiplog_tests::raw::{Body, Connection, batch, produce_to};
 use chiplog_tests::state::{SOON, reach};
 
+const DESCRIBE_LOG_DIRS: i16 = 35;
 const MIB: u64 = 1 << 20;
 /// The node takes its reserve of free space soon after each start.
 const RESERVE_BYTES: u64 = 64 * MIB;
@@ -78,6 +79,12 @@ fn assert_no_space_is_lost(file_system: &str, reserves: Reserves) {
         }
         if reserves == Reserves::Yes {
             assert!(lost(written) > 100 * MIB, "{topic} has reserved blocks");
+            // The balancer would move replicas off a disk that only seems full.
+            let usable = usable_bytes(&mut client);
+            assert!(
+                usable.abs_diff(available_at_first - written) < 2 * OTHER_BYTES_MAX,
+                "{usable} bytes are usable of {available_at_first}, after {written} were written"
+            );
         }
         end(&mut node);
         node.start_again();
@@ -88,6 +95,19 @@ fn assert_no_space_is_lost(file_system: &str, reserves: Reserves) {
             "{topic}: {lost} bytes are used besides the {written} of the segments"
         );
     }
+}
+
+/// Those of the only directory, by version 4 of DescribeLogDirs for no topic.
+fn usable_bytes(client: &mut Connection) -> u64 {
+    let request = Body::new().varint_unsigned(1);
+    let mut response = client.ask_flexible(DESCRIBE_LOG_DIRS, 4, &request).unwrap();
+    response.i32(); // throttle time
+    assert_eq!((response.i16(), response.varint_unsigned()), (0, 2));
+    assert_eq!(response.i16(), 0);
+    response.compact_string(); // path
+    assert_eq!(response.varint_unsigned(), 1);
+    response.i64(); // total bytes
+    response.i64().unsigned_abs()
 }
 
 mod long {

@@ -30,6 +30,13 @@ pub(crate) struct Reservation {
     unused_bytes: AtomicU64,
 }
 
+/// The reserved blocks on `disk` that no record has used yet.
+pub(crate) fn unused_bytes(disk: MountedFileSystem) -> u64 {
+    let sums = SUMS.lock().expect("lock poisoned");
+    let known = sums.iter().find(|it| it.0 == disk);
+    known.map_or(0, |it| it.1.load(Relaxed))
+}
+
 impl Reservation {
     /// `None` if too little is left on `disk`, whose size is `total_bytes`.
     pub(crate) fn take(

@@ -2,6 +2,7 @@
 //!
 //! Blocking.
 
+use crate::append::reservation;
 use crate::directory::LogDirectory;
 use crate::disk;
 use std::io;
@@ -21,6 +22,14 @@ impl LogDirectory {
     /// Size and free space of this directory's file system.
     pub fn disk_space(&self) -> io::Result<DiskSpace> {
         DiskSpace::of(self.path())
+    }
+
+    /// The same with the blocks that logs have reserved as free space, since records get them.
+    pub fn space_for_records(&self) -> io::Result<DiskSpace> {
+        let mut space = self.disk_space()?;
+        let reserved = reservation::unused_bytes(self.disk());
+        space.usable_bytes = (space.usable_bytes.saturating_add(reserved)).min(space.total_bytes);
+        Ok(space)
     }
 
     /// The number of its file system.

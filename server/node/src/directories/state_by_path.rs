@@ -12,7 +12,7 @@ use super::LogDirectories;
 pub struct LogDirDescription {
     /// The absolute path.
     pub path: PathBuf,
-    /// The id and the disk space; `None` if the directory is unusable.
+    /// The id and the space for records; `None` if the directory is unusable.
     pub usable: Option<(Uuid, DiskSpace)>,
 }
 
@@ -62,7 +62,7 @@ impl LogDirectories {
         let state = |path: &PathBuf| {
             let usable = self
                 .usable_at(path)
-                .and_then(|n| match self.disk_space_at(n) {
+                .and_then(|n| match self.all[n].space_for_records() {
                     Ok(space) => Some((self.ids[n], space)),
                     Err(error) => {
                         tracing::warn!(
