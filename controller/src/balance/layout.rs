@@ -347,6 +347,10 @@ impl<'a> Layout<'a> {
     }
 }
 
+pub(super) fn weighted_sum(load: Loads) -> f64 {
+    (0..4).map(|it| WEIGHTS[it] * load[it]).sum()
+}
+
 fn add(sum: &mut Loads, load: Loads, times: f64) {
     for (sum, load) in sum.iter_mut().zip(load) {
         *sum += times * load;

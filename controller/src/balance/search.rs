@@ -1,17 +1,17 @@
 //! Moves leaders and replicas for as long as a step gains more than it costs.
 //!
 //! Each round begins with the leaders, which copy nothing. Then replicas move between two brokers at a time, first
-//! between those whose levels differ most. A step costs what it adds to the bytes that the plan copies, so one that takes
-//! an earlier step back has a negative cost.
+//! between those whose levels differ most. A step costs what it adds to the bytes that the plan copies and to the load that gets
+//! a new leader, so one that takes an earlier step back has a negative cost.
 //!
 //! Invariant: each step lowers the sum of the imbalance and the plan's cost, so the search ends.
 
-use super::layout::{BYTES, Layout, Loads};
+use super::layout::{BYTES, Layout, Loads, weighted_sum};
 use super::{Role, Scope};
 
-/// The cost of copying as many bytes as a broker has. With it, bytes alone move until two brokers differ by half of it.
-const COST_OF_BYTES: f64 = 0.08;
-/// The cost of a new leader, and the least cost of a new replica. Of two equally good layouts the present one stays.
+/// The cost of moving as much of a load as a broker has. With it, one load alone moves until two brokers differ by half of it.
+const COST_OF_LOAD: f64 = 0.08;
+/// The least cost of a new leader or replica. Of two equally good layouts the present one stays.
 const COST_OF_CHANGE: f64 = 1e-9;
 /// Nothing moves between two brokers for the sake of a load in which their levels differ by no more.
 const DIFFERENCE_MAX: f64 = 0.05;
@@ -176,7 +176,7 @@ impl Search<'_, '_> {
         }
         let load = layout.load_of(partition, position);
         let cost = |broker| {
-            let copy = COST_OF_BYTES * load[BYTES] + COST_OF_CHANGE;
+            let copy = COST_OF_LOAD * load[BYTES] + COST_OF_CHANGE;
             f64::from(layout.is_copy(partition, broker)) * copy
                 + f64::from(position == 0) * cost_of_leading(layout, partition, broker)
         };
@@ -202,9 +202,11 @@ impl Search<'_, '_> {
     }
 }
 
+/// A new leader copies nothing, but its clients pause while they look for it.
 fn cost_of_leading(layout: &Layout<'_>, partition: usize, broker: usize) -> f64 {
     let present = layout.cluster.partitions[partition].replicas[0].broker;
-    f64::from(broker != present) * COST_OF_CHANGE
+    let load = weighted_sum(layout.load_of_leading(partition));
+    f64::from(broker != present) * (COST_OF_LOAD * load + COST_OF_CHANGE)
 }
 
 fn difference(a: Loads, b: Loads) -> f64 {

@@ -111,6 +111,20 @@ fn a_fourth_broker_gets_its_share_and_little_else_moves() {
 }
 
 #[test]
+fn few_leaders_change_besides_those_that_a_new_broker_needs() {
+    let (mut changed, mut necessary) = (0, 0);
+    for seed in 0..20 {
+        let cluster = skewed(&mut Rng::scrambled(seed), [6, 7], 30);
+        let has_new_leader =
+            |it: &&Move| it.replicas[0] != cluster.partitions[it.partition].replicas[0];
+        let moves = plan(&cluster, Scope::Balance).moves;
+        changed += moves.iter().filter(has_new_leader).count();
+        necessary += cluster.partitions.len() / 7;
+    }
+    assert!(changed < necessary * 12 / 10, "{changed} for {necessary}");
+}
+
+#[test]
 fn traffic_is_balanced_by_leaders_where_they_suffice() {
     let partition = |index: usize| Partition {
         bytes_out: if index.is_multiple_of(3) {
