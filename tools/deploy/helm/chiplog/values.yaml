@@ -26,6 +26,8 @@ settings:
   # Only the cluster's first start reads this. Change it later with `chiplog configs`.
   min.insync.replicas: 2
   chiplog.balance.enable: true
+  # Finds damaged segments, which are then replaced from another replica.
+  chiplog.verify.bytes.per.second: 10485760
 
 # Spreads the pods over zones, and makes each pod's zone its rack. It needs Kubernetes 1.35.
 racks: false
