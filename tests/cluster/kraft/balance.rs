@@ -1,6 +1,6 @@
 //! Shows: the controller fills a new broker at the rate, and replaces a destroyed one although it is killed meanwhile. The
 //! clients see no anomaly. It also replaces the replicas of a failed directory. `retire` continues after an interruption. In
-//! `long` a broker evens out its disks.
+//! `long` a voter that leads is destroyed, and a broker evens out its disks.
 
 use std::time::Instant;
 
@@ -60,9 +60,28 @@ fn wait_for_balancer(cluster: &Cluster, asked: i32, states: &[&str]) -> Value {
 /// The disk of this machine may be more than 80% full.
 const AT_REST: &[&str] = &["AtRest", "CannotRelieve"];
 
-fn large_replicas_on(cluster: &Cluster, asked: i32, id: i32) -> usize {
-    let partitions = cluster[asked].describe().unwrap().partitions.into_iter();
-    (partitions.filter(|it| it.topic.starts_with("large") && it.in_sync.contains(&id))).count()
+/// The number of in-sync replicas that a broker has of the topics whose names begin with `prefix`.
+fn in_sync_on(cluster: &Cluster, id: i32, prefix: &str) -> usize {
+    let partitions = cluster[1].describe().unwrap().partitions.into_iter();
+    (partitions.filter(|it| it.topic.starts_with(prefix) && it.in_sync.contains(&id))).count()
+}
+
+fn set_rate(cluster: &Cluster, asked: i32, rate: u64) {
+    let setting = format!("chiplog.balance.bytes.per.second={rate}");
+    let command = format!("configs --alter --broker-defaults --add-config {setting}");
+    cluster.run(asked, &command).succeeded();
+}
+
+/// Waits until all partitions have three replicas in sync without broker `gone`, and checks what the clients have seen.
+fn assert_repaired(cluster: &Cluster, asked: i32, gone: i32, load: NumberedLoad) {
+    cluster.wait_until_says(asked, "all partitions have three replicas", |it| {
+        let is_whole = |it: &PartitionDescription| it.replicas.len() == 3 && it.in_sync.len() == 3;
+        (it.partitions.iter()).all(|it| is_whole(it) && !it.replicas.contains(&gone))
+    });
+    wait_for_balancer(cluster, asked, AT_REST);
+    load.wait_for_progress("at the end");
+    load.finish();
+    cluster.assert_replicas_are_equal();
 }
 
 #[test]
@@ -74,7 +93,7 @@ fn a_new_broker_is_filled_and_a_destroyed_one_replaced() {
     let begin = Instant::now();
     add_broker(&mut cluster, 4, balancing);
     reach_sparingly("the new broker has its share", SOON, || {
-        (large_replicas_on(&cluster, 1, 4) == 3).then_some(())
+        (in_sync_on(&cluster, 4, "large") == 3).then_some(())
     });
     // The imbalance has to last for 2 s, and a fetch of 1 MB is not delayed.
     let least = 2.0 + (3 * (LARGE_BYTES - 1_500_000)) as f64 / RATE as f64;
@@ -94,19 +113,25 @@ fn a_new_broker_is_filled_and_a_destroyed_one_replaced() {
             .contains("\nThe balancer ")
     );
 
+    reach_sparingly("the new broker has records of the load", SOON, || {
+        (in_sync_on(&cluster, 4, TOPIC) > 0).then_some(())
+    });
+    // At this rate a large partition takes 16 s.
+    set_rate(&cluster, 1, 1_000_000);
     drop(cluster.remove(4));
     let other = controller % 3 + 1;
-    cluster[controller]
-        .wait_for_line(&["moving a partition to replace a replica whose broker or disk is gone"]);
+    cluster[controller].wait_for_line(&[
+        "moving a partition to replace a replica whose broker or disk is gone",
+        "partition=large-",
+    ]);
     cluster[controller].kill();
-    cluster[controller].start_again();
-    cluster.wait_until_says(other, "all partitions have three replicas", |it| {
-        (it.partitions.iter()).all(|it| it.replicas.len() == 3 && it.in_sync.len() == 3)
+    assert_ne!(cluster.active_controller(), controller);
+    cluster.wait_until_says(other, "a move has not ended", |it| {
+        it.partitions.iter().any(|it| it.replicas.len() > 3)
     });
-    wait_for_balancer(&cluster, other, AT_REST);
-    load.wait_for_progress("at the end");
-    load.finish();
-    cluster.assert_replicas_are_equal();
+    cluster[controller].start_again();
+    set_rate(&cluster, other, RATE);
+    assert_repaired(&cluster, other, 4, load);
 }
 
 #[test]
@@ -192,11 +217,11 @@ fn retiring_continues_a_drain_and_removes_its_throttles() {
     cluster.wait_until_says(1, "the moves are cancelled", |it| {
         it.partitions.iter().all(|it| it.replicas.len() <= 3)
     });
-    assert!(large_replicas_on(&cluster, 1, 4) > 0);
+    assert!(in_sync_on(&cluster, 4, "large") > 0);
     interrupt();
     cluster.run(1, "cluster retire 4 --no-wait").succeeded();
     assert_eq!(
-        [1, 2, 3, 4].map(|id| large_replicas_on(&cluster, 1, id)),
+        [1, 2, 3, 4].map(|id| in_sync_on(&cluster, id, "large")),
         [4, 4, 4, 0]
     );
     cluster[4].stop();
@@ -220,6 +245,22 @@ mod long {
     use chiplog_tests::loop_disk::LoopDisk;
 
     use super::*;
+
+    #[test]
+    fn a_destroyed_voter_that_leads_is_replaced() {
+        let mut cluster = start(balancing);
+        cluster.create_topic(TOPIC, PARTITIONS);
+        let load = NumberedLoad::start(&cluster.bootstrap());
+        add_broker(&mut cluster, 4, balancing);
+        load.wait_for_progress("with four brokers");
+        let leader = reach_sparingly("a voter leads a partition of the load", SOON, || {
+            let described = cluster[4].describe()?;
+            let mut leaders = (0..PARTITIONS).filter_map(|it| described.leader(TOPIC, it));
+            leaders.find(|it| *it != 4)
+        });
+        drop(cluster.remove(leader));
+        assert_repaired(&cluster, 4, leader, load);
+    }
 
     #[test]
     fn a_broker_moves_logs_off_its_full_disk() {

@@ -6,7 +6,7 @@ use protocol::balancer::State;
 use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, ChiplogDisk, ChiplogLog};
 
 use super::active_controller::KraftRequest;
-use super::cluster::{KraftCluster, KraftCoverage, id_of};
+use super::cluster::{KraftCluster, KraftCoverage, REPLICAS, id_of};
 use super::lifecycle::directory_of;
 
 const GB: i64 = 1_000_000_000;
@@ -46,16 +46,18 @@ impl KraftCluster {
         }));
         let turn = (self.quorum.now_ms / FULL_MS) as usize % self.processes.len();
         let is_full = self.balancing == Balancing::Disturbed && turn == node;
+        let first = ChiplogDisk {
+            directory_id: directory_of(node, 0),
+            total_bytes: 100 * GB,
+            usable_bytes: if is_full { 25 * GB } else { 100 * GB } - 10 * GB * logs.len() as i64,
+            logs,
+        };
+        let failed = self.failed_directories(node).into_iter();
+        let failed = failed.map(|_| ChiplogDisk::default());
         BrokerHeartbeatRequest {
             chiplog_balance_rate: GB,
             chiplog_balance_wait_ms: WAIT_MS as i64,
-            chiplog_disks: vec![ChiplogDisk {
-                directory_id: directory_of(node, 0),
-                total_bytes: 100 * GB,
-                usable_bytes: if is_full { 25 * GB } else { 100 * GB }
-                    - 10 * GB * logs.len() as i64,
-                logs,
-            }],
+            chiplog_disks: [first].into_iter().chain(failed).collect(),
             ..others
         }
     }
@@ -91,21 +93,44 @@ impl KraftCluster {
         }
     }
 
-    /// After the last fault: the balancer ends its moves, and then changes no partition.
-    pub fn require_rest(&mut self) {
+    /// After the last fault the balancer comes to rest. It does so again after `absent` is gone for good, and replaces its
+    /// replicas if another broker can take them.
+    pub fn require_rest_and_repair(&mut self, absent: usize) {
         if self.balancing == Balancing::Off {
             return;
         }
+        let write_percent = self.write_percent;
+        self.require_rest(State::AtRest);
+        if !self.has_majority_without(absent) {
+            return;
+        }
+        self.write_percent = write_percent;
+        self.kept_down.insert(absent);
+        self.follow_quorum();
+        if self.options.brokers.len() == REPLICAS {
+            return self.require_rest(State::CannotReplace);
+        }
+        self.run_until(|cluster| {
+            cluster.present_partitions().all(|it| {
+                let state = &it.committed;
+                state.isr.len() == REPLICAS && !state.assigned.contains(&id_of(absent))
+            })
+        });
+        self.require_rest(State::AtRest);
+    }
+
+    /// The balancer ends its moves, and then changes no partition.
+    fn require_rest(&mut self, state: State) {
         self.write_percent = 0;
         // The means of the rates still have the times in which partitions had no leader.
         self.run_for(15_000);
-        self.run_until(|it| it.balancer_state == State::AtRest);
+        self.run_until(|it| it.balancer_state == state);
         let epochs = |it: &KraftCluster| {
             let partitions = it.present_partitions();
             Vec::from_iter(partitions.map(|it| it.committed.partition_epoch))
         };
         let before = epochs(self);
         self.run_for(15_000);
-        assert_eq!((self.balancer_state, epochs(self)), (State::AtRest, before));
+        assert_eq!((self.balancer_state, epochs(self)), (state, before));
     }
 }

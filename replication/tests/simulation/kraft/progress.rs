@@ -31,12 +31,7 @@ impl KraftCluster {
     /// All nodes of a cluster that is in sync are killed at once, or stopped in a random order under load. All but
     /// `absent` return, and every partition must take writes, whatever the metadata shows.
     pub fn require_progress_after_outage(&mut self, absent: usize, rng: &mut Rng) {
-        let voters = self
-            .quorum
-            .replica(self.quorum.leader().expect("it has converged"))
-            .voters();
-        let has_majority = voters.len() > 2 || voters.iter().all(|it| it.key.id != id_of(absent));
-        let is_spare = has_majority
+        let is_spare = self.has_majority_without(absent)
             && self.present_partitions().all(|it| {
                 it.committed
                     .assigned
@@ -70,6 +65,12 @@ impl KraftCluster {
         self.run_until(|cluster| cluster.present_partitions().all(|it| it.acknowledged > 0));
         self.seen
             .extend(is_spare.then_some(KraftCoverage::ResumedWithoutReplica));
+    }
+
+    pub fn has_majority_without(&self, absent: usize) -> bool {
+        let leader = self.quorum.leader().expect("it has converged");
+        let voters = self.quorum.replica(leader).voters();
+        voters.len() > 2 || voters.iter().all(|it| it.key.id != id_of(absent))
     }
 
     /// Without a quorum, the controlled shutdown times out.

@@ -61,7 +61,7 @@ pub fn play(seed: u64, printing: StepPrinting) -> KraftCluster {
     cluster.converge();
     cluster.require_progress_after_outage(cluster.any_broker(&mut rng), &mut rng);
     cluster.converge();
-    cluster.require_rest();
+    cluster.require_rest_and_repair(cluster.any_broker(&mut rng));
     if cluster
         .quorum
         .seen
