@@ -45,10 +45,15 @@ pub fn start(side: &Side, first: &Setup, dir: &Path) -> Result<Vec<Broker>> {
     Ok(nodes)
 }
 
-/// Starts a fourth broker with the settings of `node`, which has no listener for TLS.
+/// Starts a fourth broker with the settings of `node`, and listeners of its own.
 pub fn add_broker(side: &Side, node: &Broker, dir: &Path) -> Result<Broker> {
     let setup = Setup {
         voter: node.setup.voter.map(|(_, voters)| (NODES + 1, voters)),
+        tls_listener: node
+            .setup
+            .tls_listener
+            .map(|_| free_address())
+            .transpose()?,
         ..node.setup.clone()
     };
     Broker::start(side, &setup, &dir.join((NODES + 1).to_string()))

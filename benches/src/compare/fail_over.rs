@@ -9,7 +9,7 @@ use generator::clock::Nanos;
 use rdkafka::ClientConfig;
 use rustix::process::Signal;
 
-use crate::broker::Broker;
+use crate::broker::{Broker, Setup};
 use crate::cluster::{self, NODES, reach};
 use crate::results::Figures;
 use crate::side::Side;
@@ -32,7 +32,7 @@ pub fn measure(
     dir: &Path,
     mut keep: impl FnMut(Figures) + Send,
 ) -> Result<()> {
-    let mut nodes = steady_producer::start_cluster(side, dir)?;
+    let mut nodes = steady_producer::start_cluster(side, Setup::default(), dir)?;
     for (name, signal) in [
         (AFTER_KILL, Signal::KILL),
         (AFTER_FREEZE, Signal::STOP),

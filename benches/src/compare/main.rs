@@ -26,6 +26,7 @@ mod scenario;
 mod servers;
 mod side;
 mod slow_node;
+mod steady_consumer;
 mod steady_producer;
 mod table;
 mod thread_cpu;

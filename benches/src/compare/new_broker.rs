@@ -1,4 +1,5 @@
-//! Measures how the balancer fills a fourth broker, and the p99 of a producer before and meanwhile.
+//! Measures how the balancer fills a fourth broker, and the p99 of a producer before and meanwhile. The brokers replicate
+//! over TLS, as those of `chiplog cluster init` do.
 
 use std::path::Path;
 
@@ -10,13 +11,17 @@ use protocol::messages::describe_cluster::DescribeClusterRequest;
 use protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use protocol::messages::metadata::{MetadataRequest, MetadataResponsePartition};
+use protocol::messages::metadata::{
+    MetadataRequest, MetadataRequestTopic, MetadataResponsePartition,
+};
 
-use crate::broker::Broker;
+use crate::broker::{Broker, Setup};
 use crate::cluster::{self, NODES, reach};
 use crate::options::Options;
 use crate::results::Figures;
+use crate::servers::add_tls_listener;
 use crate::side::Side;
+use crate::steady_consumer;
 use crate::steady_producer::{self, PARTITIONS, RECORD_INTERVAL, Records, TOPIC, Waits};
 
 pub const FIGURES: [&str; 6] = [BYTES, TRAFFIC, MOVED, DURATION, BEFORE, MEANWHILE];
@@ -34,6 +39,8 @@ const RATE_DIVISORS: [f64; 6] = [3.0, 1.0, 5.0, 2.0, 6.0, 4.0];
 const POLL_INTERVAL: Nanos = Nanos(100_000_000);
 /// The balancer's state comes with heartbeats, so it may be this old.
 const STATE_DELAY: Nanos = Nanos(5_000_000_000);
+/// A broker reports the rates of its last interval of 5 s, which began up to this long ago.
+const RATES_AGE_MAX: Nanos = Nanos(10_000_000_000);
 const BROKER_RESOURCE: i8 = 4;
 
 /// What the metadata has shown of the moves.
@@ -49,7 +56,12 @@ struct Moves {
 /// Runs a new cluster once. Its backlog is half of `--produce-gb`, and the time before the moves half of
 /// `--steady-seconds`, which is also `chiplog.balance.wait.ms`.
 pub fn measure(side: &Side, options: &Options, dir: &Path) -> Result<Figures> {
-    let mut nodes = steady_producer::start_cluster(side, dir)?;
+    let mut setup = Setup {
+        settings: "inter.broker.listener.name=SSL\n".to_owned(),
+        ..Setup::default()
+    };
+    add_tls_listener(&mut setup, &dir.join(side.name))?;
+    let mut nodes = steady_producer::start_cluster(side, setup, dir)?;
     let config = steady_producer::config(&nodes);
     steady_producer::write_backlog(
         &config,
@@ -61,8 +73,9 @@ pub fn measure(side: &Side, options: &Options, dir: &Path) -> Result<Figures> {
     let turn_seconds = RECORD_INTERVAL.seconds() * (PARTITIONS / per_round) as f64;
     let bytes = skewed(BYTES_PER_SECOND * turn_seconds, RATE_DIVISORS);
     let records = Records { bytes, per_round };
-    let figures = steady_producer::beside(side, &config, records, |waits| {
+    let mut add_broker = |waits: &Waits| {
         let admin = &mut nodes[0].connect()?;
+        waits.until(Nanos::now().plus(RATES_AGE_MAX))?;
         enable_balancer(admin, calm)?;
         reach("the balancer rests", POLL_INTERVAL, || {
             is_at_rest(admin).ok()?.then_some(())
@@ -71,6 +84,9 @@ pub fn measure(side: &Side, options: &Options, dir: &Path) -> Result<Figures> {
         nodes.push(cluster::add_broker(side, &nodes[0], &dir.join(side.name))?);
         let moves = Moves::watch(admin)?;
         moves.figures(&nodes, records.bytes, before, waits)
+    };
+    let figures = steady_consumer::beside(&config, is_consumed, || {
+        steady_producer::beside(side, &config, records, &mut add_broker)
     })?;
     nodes.into_iter().try_for_each(Broker::remove)?;
     Ok(figures)
@@ -88,8 +104,12 @@ impl Moves {
     }
 
     fn poll(&mut self, admin: &mut BenchAdminClient) -> Result<bool> {
+        let topic = MetadataRequestTopic {
+            name: Some(TOPIC.into()),
+            ..MetadataRequestTopic::default()
+        };
         let request = MetadataRequest {
-            topics: None,
+            topics: Some(vec![topic]),
             ..MetadataRequest::default()
         };
         let topics = admin.call(&request)?.topics.into_iter();
@@ -126,7 +146,7 @@ impl Moves {
                 bytes[*id as usize - 1] += size;
                 traffic[*id as usize - 1] += rate;
             }
-            traffic[leader] += rate * (NODES - 1) as f64;
+            traffic[leader] += rate * (NODES - 1 + usize::from(is_consumed(index))) as f64;
             moved += size * self.copies[index as usize] as f64;
         }
         let mean = |all: &[f64]| all.iter().sum::<f64>() / all.len() as f64;
@@ -139,6 +159,11 @@ impl Moves {
             (MEANWHILE, waits.p99_ms(first_at, duration)?),
         ])
     }
+}
+
+/// The consumer reads the first three groups.
+fn is_consumed(partition: i32) -> bool {
+    partition as usize % RATE_DIVISORS.len() < 3
 }
 
 /// Divides `sum` among the partitions.

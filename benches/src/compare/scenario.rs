@@ -57,7 +57,7 @@ pub enum Scenario {
     FailOver,
     /// The p99 of a producer before and while one of three combined nodes runs for 20 of each 170 ms.
     SlowNode,
-    /// The p99 of a producer before and while chiplog's balancer fills a fourth broker, and that broker's share.
+    /// The p99 of a producer before and while chiplog's balancer fills a fourth broker, and that broker's share; needs openssl.
     NewBroker,
 }
 

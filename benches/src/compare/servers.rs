@@ -49,15 +49,7 @@ impl<'a> Servers<'a> {
         };
         let mut tls = None;
         if matches!(shape, Shape::OneNodeWithTls | Shape::ThreeNodesWithTls) {
-            let ((key_store, certificate), address) = (create_certificate(&dir)?, free_address()?);
-            setup.tls_listener = Some(address);
-            setup.settings += &format!(
-                "ssl.keystore.type=PEM\nssl.keystore.location={}\nssl.cipher.suites={CIPHER_SUITE}\n\
-                 ssl.truststore.type=PEM\nssl.truststore.location={}\n",
-                key_store.display(),
-                certificate.display()
-            );
-            tls = Some((address, certificate));
+            tls = Some(add_tls_listener(&mut setup, &dir)?);
         }
         let brokers = match shape {
             _ if side.is_floor() => Vec::new(),
@@ -98,6 +90,19 @@ impl Shape {
             _ => Self::OneNode,
         }
     }
+}
+
+/// Returns the address of the listener, and the file below `dir` with its certificate.
+pub fn add_tls_listener(setup: &mut Setup, dir: &Path) -> Result<(SocketAddr, PathBuf)> {
+    let ((key_store, certificate), address) = (create_certificate(dir)?, free_address()?);
+    setup.tls_listener = Some(address);
+    setup.settings += &format!(
+        "ssl.keystore.type=PEM\nssl.keystore.location={}\nssl.cipher.suites={CIPHER_SUITE}\n\
+         ssl.truststore.type=PEM\nssl.truststore.location={}\n",
+        key_store.display(),
+        certificate.display()
+    );
+    Ok((address, certificate))
 }
 
 /// Returns the paths of a key store and of its certificate. RSA is what most installations have.

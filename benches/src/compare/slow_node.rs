@@ -6,7 +6,7 @@ use generator::Result;
 use generator::clock::Nanos;
 use rustix::process::Signal;
 
-use crate::broker::Broker;
+use crate::broker::{Broker, Setup};
 use crate::cluster::{self, NODES, reach};
 use crate::options::Options;
 use crate::results::Figures;
@@ -31,7 +31,7 @@ pub fn measure(
     dir: &Path,
     mut keep: impl FnMut(Figures) + Send,
 ) -> Result<()> {
-    let mut nodes = steady_producer::start_cluster(side, dir)?;
+    let mut nodes = steady_producer::start_cluster(side, Setup::default(), dir)?;
     let measured = Nanos((options.seconds * 1e9) as u64);
     let config = steady_producer::config(&nodes);
     steady_producer::beside(side, &config, TINY_RECORDS, |waits| {

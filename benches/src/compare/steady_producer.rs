@@ -42,11 +42,8 @@ pub struct Records {
 }
 
 /// Starts the nodes, and creates the producer's topic.
-pub fn start_cluster(side: &Side, dir: &Path) -> Result<Vec<Broker>> {
-    let setup = Setup {
-        settings: "min.insync.replicas=2\n".to_owned(),
-        ..Setup::default()
-    };
+pub fn start_cluster(side: &Side, mut setup: Setup, dir: &Path) -> Result<Vec<Broker>> {
+    setup.settings += "min.insync.replicas=2\n";
     let nodes = cluster::start(side, &setup, &dir.join(side.name))?;
     let spec = BenchTopicSpec {
         name: TOPIC.to_owned(),
