@@ -118,6 +118,9 @@ fn complete_plugin(sources: &Path, plugin: &Path) -> Result<(), XtaskError> {
 
 /// Writes the archive for the JVM's class data sharing, unless it exists, with the program in `sources`. A JVM ignores
 /// an archive of another version or of other jars.
+///
+/// The program only lists its classes, and a second JVM archives them. A JVM that archives its own classes at its exit
+/// does so while the threads of the servers still run, and can crash.
 fn archive_classes(sources: &Path, peers: &Path, options: &[String]) -> Result<(), XtaskError> {
     let archive = peers.join("classes.jsa");
     if archive.exists() {
@@ -126,17 +129,26 @@ fn archive_classes(sources: &Path, peers: &Path, options: &[String]) -> Result<(
     let scratch = peers.join("archiving");
     fs::remove_dir_all(&scratch).or_else(ignore_missing)?;
     fs::create_dir(&scratch).map_err(XtaskError::at(&scratch))?;
-    let written = scratch.join("classes.jsa");
+    let (list, written) = (scratch.join("classes.txt"), scratch.join("classes.jsa"));
+    let java = || {
+        let mut java = Command::new("java");
+        java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
+            .args(["-Xlog:disable", "-Xlog:all=error", "-cp"])
+            .arg(peers.join("libs/*"));
+        java
+    };
     succeed(
-        Command::new("java")
-            .args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
-            .arg("-Xlog:disable")
-            .arg(format!("-XX:ArchiveClassesAtExit={}", written.display()))
+        java()
+            .arg(format!("-XX:DumpLoadedClassList={}", list.display()))
             .args(options)
-            .arg("-cp")
-            .arg(peers.join("libs/*"))
             .arg(sources.join("LoadClasses.java"))
             .arg(&scratch),
+    )?;
+    succeed(
+        java()
+            .arg("-Xshare:dump")
+            .arg(format!("-XX:SharedClassListFile={}", list.display()))
+            .arg(format!("-XX:SharedArchiveFile={}", written.display())),
     )?;
     fs::rename(&written, &archive).map_err(XtaskError::at(&written))?;
     fs::remove_dir_all(&scratch).or_else(ignore_missing)
