@@ -51,10 +51,9 @@ pub struct Log {
     pub(crate) recovery_point: Offset,
     pub(crate) tiered_end: Option<Offset>,
     pub(crate) epochs: LeaderEpochCache,
-    /// The epochs have changed since the checkpoint was written, and the next write stores them first.
+    /// The epochs have changed since the checkpoint was written, and the next flush stores them.
     pub(crate) epochs_dirty: bool,
-    /// The checkpoint may begin before the log does. Opening a log corrects that, so no append waits for it: replacing
-    /// a file can wait for the disk.
+    /// The checkpoint may begin before the log does. Opening a log corrects that, so retention need not replace the file.
     pub(crate) has_trimmed_epochs: bool,
     pub(crate) producers: ProducerStateTable,
     pub(crate) snapshots: ProducerSnapshotFileOffsets,
@@ -161,8 +160,7 @@ impl Log {
         self.removed_files.take()
     }
 
-    /// A new leader's epoch starts at the end of the log. The checkpoint is written by the next
-    /// write, before its records.
+    /// A new leader's epoch starts at the end of the log. The next flush writes the checkpoint.
     pub fn begin_leader_epoch(&mut self, epoch: LeaderEpoch) {
         if self.epochs.assign(epoch, self.log_end) {
             self.epochs_dirty = true;

@@ -148,7 +148,8 @@ impl Log {
             log_start: self.log_start,
             log_end: self.log_end,
             high_watermark,
-            tiered_end: self.tiered_end,
+            // Above the recovery point only the batches may show a leader epoch, by which remote segments are found.
+            tiered_end: self.tiered_end.min(Some(self.recovery_point)),
             has_ended_tiering: self.was_tiered && self.config.tiering.is_none(),
             may_have_remote_part: self.config.copying().is_some()
                 && (self.has_remote_part() || self.is_start_in_doubt()),

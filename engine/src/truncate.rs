@@ -7,7 +7,7 @@
 
 use crate::append::roll;
 use crate::append::roll::FinalIndexEntries;
-use crate::directory::checkpoint::{EpochStart, EpochsToStore};
+use crate::directory::checkpoint::EpochsToStore;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::entry::{
@@ -291,14 +291,14 @@ impl Log {
     }
 
     pub(crate) fn store_epochs(&mut self) -> io::Result<()> {
-        self.epochs_to_store(self.epochs.entries())
-            .store(&self.directory)?;
+        self.epochs_to_store().store(&self.directory)?;
         self.epochs_dirty = false;
         self.flush.new_names = true;
         Ok(())
     }
 
-    pub(crate) fn epochs_to_store(&self, entries: &[EpochStart]) -> EpochsToStore {
+    pub(crate) fn epochs_to_store(&self) -> EpochsToStore {
+        let entries = self.epochs.entries();
         EpochsToStore {
             entries: entries.to_vec(),
             has_remote_part: self.has_remote_part() && !entries.is_empty(),

@@ -37,8 +37,6 @@ impl Log {
         if let Some(found) = written.found {
             self.finish_search(found, done);
         }
-        let epochs_stored = written.epochs_stored;
-        self.flush.new_names |= epochs_stored;
         if in_flight.journal.is_none() {
             self.update_attachment(written.attached, in_flight.now);
         }
@@ -50,8 +48,8 @@ impl Log {
         }
         let bytes = written.outcome.as_ref().map_or(0, |()| in_flight.bytes());
         match written.outcome {
-            Ok(()) => self.accept(&mut in_flight, epochs_stored),
-            Err(failure) => self.reject(&mut in_flight, &failure, epochs_stored),
+            Ok(()) => self.accept(&mut in_flight),
+            Err(failure) => self.reject(&mut in_flight, &failure),
         }
         self.assert_order();
         if let Some(reason) = self.health.failure() {
@@ -86,7 +84,7 @@ impl Log {
         }
     }
 
-    fn accept(&mut self, in_flight: &mut InFlightWrite, epochs_stored: bool) {
+    fn accept(&mut self, in_flight: &mut InFlightWrite) {
         let mut kept = in_flight.kept;
         for batch in &in_flight.batches {
             self.segments.active.add_batch(batch, kept);
@@ -109,9 +107,8 @@ impl Log {
         }
         self.producers.commit();
         if let Some(epochs) = in_flight.epochs.take() {
-            self.epochs = epochs;
+            (self.epochs, self.epochs_dirty) = (epochs, true);
         }
-        self.epochs_dirty &= !epochs_stored;
         self.log_end = in_flight.next_offset;
         let active = &mut self.segments.active;
         let end = (self.log_end, active.file.end());
@@ -123,16 +120,9 @@ impl Log {
     }
 
     #[cold]
-    fn reject(
-        &mut self,
-        in_flight: &mut InFlightWrite,
-        failure: &LogWriteFailure,
-        epochs_stored: bool,
-    ) {
+    fn reject(&mut self, in_flight: &mut InFlightWrite, failure: &LogWriteFailure) {
         self.segments.active.file.undo_write();
         self.producers.drop_staged();
-        // The checkpoint may contain an epoch that has no record yet.
-        self.epochs_dirty |= epochs_stored;
         let error = match failure {
             LogWriteFailure::Undone(why) if !in_flight.is_offered => {
                 tracing::warn!(

@@ -4,11 +4,15 @@
 //! background work if the active segment is not part of the flush.
 //! If too many closed segments wait for a flush, closing another one syncs it (`roll`).
 //!
-//! Invariants: the recovery point rises only after everything below it is synced; a failed sync
+//! A flush first replaces the checkpoint of the leader epochs if they have changed. No write does that, since replacing a
+//! file can wait for the disk, and recovery finds the epochs above the recovery point in the batches.
+//!
+//! Invariants: the recovery point rises only after everything below it is synced, with its leader epochs; a failed sync
 //! takes the log offline and is never retried, since the kernel may have dropped the dirty pages.
 
 use crate::append::write::is_transient;
 use crate::append::{AppendError, reserve_blocks};
+use crate::directory::checkpoint::EpochsToStore;
 use crate::directory::partition_files;
 use crate::disk;
 use crate::journal::attachment::Attachment;
@@ -26,6 +30,8 @@ use std::sync::Arc;
 /// Which part of a log is made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogFlushScope {
+    /// No records. Only the checkpoint of the leader epochs is replaced, and a later flush syncs it.
+    Epochs,
     /// All closed segments.
     SealedSegments,
     /// Everything that was acknowledged before the call.
@@ -38,6 +44,8 @@ pub enum LogFlushScope {
 pub struct PlannedLogFlush {
     disk: MountedFileSystem,
     directory: Arc<Path>,
+    scope: LogFlushScope,
+    epochs: Option<EpochsToStore>,
     sealed: Vec<Arc<SealedSegment>>,
     /// Base offset of the active segment, where the last snapshot was written.
     active_base: Offset,
@@ -63,8 +71,8 @@ pub struct LogFlushResult {
 /// Why a flush failed.
 #[derive(Debug)]
 pub(crate) enum LogFlushError {
-    /// A file could not be opened for lack of descriptors or memory, or pending bytes lack space. No sync has
-    /// failed, so the next flush may succeed.
+    /// A file could not be opened for lack of descriptors or memory, or pending bytes or the leader epochs lack space.
+    /// No sync of the log's files has failed, so the next flush may succeed.
     NotBegun(io::Error),
     /// A sync failed: the state of the disk is unknown.
     Failed(io::Error),
@@ -81,7 +89,7 @@ impl LogFlushError {
 
 impl Log {
     /// The flush that is due, now or when the one in flight has ended: after a segment was closed,
-    /// or after `flush.messages` unflushed records.
+    /// after `flush.messages` unflushed records, or after a change of the leader epochs.
     #[inline]
     pub fn flush_due(&self) -> Option<LogFlushScope> {
         if self.is_offline() {
@@ -97,7 +105,16 @@ impl Log {
         {
             return Some(LogFlushScope::WholeLog);
         }
-        (!self.flush.unsynced.is_empty()).then_some(LogFlushScope::SealedSegments)
+        if !self.flush.unsynced.is_empty() {
+            return Some(LogFlushScope::SealedSegments);
+        }
+        self.are_epochs_due().then_some(LogFlushScope::Epochs)
+    }
+
+    /// A log without unflushed records leaves its changed epochs to the flush of its next write. Otherwise a synced
+    /// journal could take that write, and raise the recovery point before the checkpoint is synced.
+    fn are_epochs_due(&self) -> bool {
+        self.epochs_dirty && self.recovery_point < self.log_end && !self.flush_in_flight()
     }
 
     /// The time within which the unflushed records must be flushed. `None` without such records, or without a limit.
@@ -122,16 +139,38 @@ impl Log {
             return None;
         }
         let active = &self.segments.active;
-        let active_base = active.base_offset;
-        let (recovery_point, active) = match to {
-            LogFlushScope::SealedSegments => (active_base, None),
-            LogFlushScope::WholeLog => (self.log_end, Some(active.file.shared().clone())),
+        let mut plan = PlannedLogFlush {
+            disk: self.disk(),
+            directory: self.directory.clone(),
+            scope: to,
+            epochs: (self.epochs_dirty).then(|| self.epochs_to_store()),
+            sealed: Vec::new(),
+            active_base: active.base_offset,
+            active: None,
+            attachment: None,
+            names: false,
+            directory_changed: false,
+            recovery_point: match to {
+                LogFlushScope::Epochs => Offset::ZERO,
+                LogFlushScope::SealedSegments => active.base_offset,
+                LogFlushScope::WholeLog => self.log_end,
+            },
         };
-        let sealed = std::mem::take(&mut self.flush.unsynced);
-        if recovery_point <= self.recovery_point && sealed.is_empty() {
-            return None;
+        if to == LogFlushScope::Epochs {
+            if !self.are_epochs_due() {
+                return None;
+            }
+        } else {
+            plan.sealed = std::mem::take(&mut self.flush.unsynced);
+            if plan.recovery_point <= self.recovery_point && plan.sealed.is_empty() {
+                return None;
+            }
+            plan.names = std::mem::take(&mut self.flush.new_names) || self.epochs_dirty;
+            plan.directory_changed = std::mem::take(&mut self.flush.directory_changed);
         }
         if to == LogFlushScope::WholeLog {
+            plan.active = Some(active.file.shared().clone());
+            plan.attachment = self.journaling.attachment().cloned();
             let config = &self.config;
             let file = &mut self.segments.active.file;
             // With default settings a segment ends with its last batch, as Kafka's tools expect.
@@ -142,20 +181,8 @@ impl Log {
             }
             file.begin_flush();
         }
-        self.flush.in_flight = Some(recovery_point);
-        let names = std::mem::take(&mut self.flush.new_names);
-        let directory = self.directory.clone();
-        Some(PlannedLogFlush {
-            disk: self.disk(),
-            directory,
-            sealed,
-            active_base,
-            attachment: active.as_ref().and(self.journaling.attachment()).cloned(),
-            active,
-            names,
-            directory_changed: std::mem::take(&mut self.flush.directory_changed),
-            recovery_point,
-        })
+        self.flush.in_flight = Some(plan.recovery_point);
+        Some(plan)
     }
 
     /// Takes back a flush that ran.
@@ -185,6 +212,10 @@ impl Log {
             // The same disk failed elsewhere: later successful syncs prove nothing.
             return Err(AppendError::Offline(reason.to_string()));
         }
+        if let Some(stored) = plan.epochs {
+            self.epochs_dirty = stored.entries != self.epochs.entries();
+            self.flush.new_names |= !plan.names;
+        }
         // A truncation may have lowered the log end meanwhile.
         let reached = plan.recovery_point.min(self.log_end);
         self.recovery_point = self.recovery_point.max(reached);
@@ -206,20 +237,27 @@ impl PlannedLogFlush {
         self.disk
     }
 
+    /// Which part of the log it makes durable.
+    pub fn scope(&self) -> LogFlushScope {
+        self.scope
+    }
+
     /// Runs the flush.
     pub async fn run(mut self) -> LogFlushResult {
         let active = self.active.take();
         let mut outcome = Ok(());
-        if self.names || self.directory_changed || !self.sealed.is_empty() {
+        if self.epochs.is_some() || self.names || self.directory_changed || !self.sealed.is_empty()
+        {
+            // A flush to the log's end is urgent: appends may wait for it. Keyed records make many logs roll at once.
+            let work = match self.scope {
+                LogFlushScope::Epochs => DiskCallKind::Change,
+                LogFlushScope::SealedSegments => DiskCallKind::BackgroundSync,
+                LogFlushScope::WholeLog => DiskCallKind::Sync,
+            };
             let on = self.disk;
             let sync = move || {
                 let outcome = self.sync_rest_blocking();
                 (self, outcome)
-            };
-            // A flush to the log's end is urgent: appends may wait for it. Keyed records make many logs roll at once.
-            let work = match active {
-                Some(_) => DiskCallKind::Sync,
-                None => DiskCallKind::BackgroundSync,
             };
             (self, outcome) = disk::offload(on, work, sync).await;
         }
@@ -248,6 +286,11 @@ impl PlannedLogFlush {
 
     /// Syncs everything but the active segment.
     fn sync_rest_blocking(&self) -> Result<(), LogFlushError> {
+        if let Some(epochs) = &self.epochs {
+            let store = || epochs.store(&self.directory);
+            (open_files::of_process().with_free_descriptor(store))
+                .map_err(LogFlushError::of_open)?;
+        }
         // A segment that was deleted meanwhile need not be durable.
         let closed = self.sealed.iter().filter(|s| !s.is_durable());
         for segment in closed.filter(|s| s.file_state.is_in_use()) {

@@ -128,10 +128,10 @@ impl Log {
         };
         match sender {
             Some(sender) if sender.journal.has(attachment) => return Route::Journal(sender),
-            // Detaching would make this write wait for syncs.
-            Some(_) if attachment.kind == Kind::Synced => attachment.leave(),
+            // Detaching would make this write wait for the disk.
+            Some(_) => attachment.leave(),
             None if write.rolls_to.is_none() => {}
-            _ => attachment.close(),
+            None => attachment.close(),
         }
         Route::Segment(self.step_before_file())
     }

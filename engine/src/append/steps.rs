@@ -1,15 +1,13 @@
 //! Runs a write that does more than add batches.
 //!
-//! Order: pending bytes, checkpoint of the leader epochs, new segment, batches, space for later writes (`zeroes`), index of
-//! aborted transactions, index entries that are due, marker for a journal. A write that fails after its first byte
-//! truncates the file to its old length.
+//! Order: pending bytes, new segment, batches, space for later writes (`zeroes`), index of aborted transactions, index
+//! entries that are due, marker for a journal. A write that fails after its first byte truncates the file to its old length.
 
 use crate::append::index_writes::IndexWrites;
 use crate::append::roll::PlannedSegmentRoll;
 use crate::append::route::JournalStep;
 use crate::append::write::{LogWriteFailure, LogWriteResult, is_transient};
 use crate::append::{reserve_blocks, zeroes};
-use crate::directory::checkpoint::EpochsToStore;
 use crate::disk::reserves::{Priority, space};
 use crate::index::transactions::PendingTxnIndexEntries;
 use crate::journal::sender::EntryWrite;
@@ -29,7 +27,6 @@ use std::sync::Arc;
 pub(super) struct Steps {
     pub(super) directory: Arc<Path>,
     pub(super) priority: Priority,
-    pub(super) epochs: Option<Box<EpochsToStore>>,
     pub(super) roll: Option<Box<PlannedSegmentRoll>>,
     pub(super) aborted: Option<Box<PendingTxnIndexEntries>>,
     pub(super) entries: Option<Box<IndexWrites>>,
@@ -54,7 +51,6 @@ impl Steps {
         Steps {
             directory: log.directory.clone(),
             priority: Priority::Records,
-            epochs: None,
             roll: None,
             aborted: None,
             entries: None,
@@ -115,14 +111,6 @@ impl Steps {
                     .call(DiskCallKind::Read, move || search.run_blocking())
                     .await,
             );
-        }
-        if let Some(epochs) = self.epochs.take() {
-            let directory = self.directory.clone();
-            let stored = caller.call(DiskCallKind::Change, move || epochs.store(&directory));
-            stored
-                .await
-                .map_err(|error| LogWriteFailure::before_a_byte(&error))?;
-            written.epochs_stored = true;
         }
         if let Some(roll) = self.roll.take() {
             let (roll, file) = caller.call(roll.kind(), || roll.run_blocking()).await?;

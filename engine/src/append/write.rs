@@ -56,8 +56,6 @@ enum Running {
 #[derive(Debug)]
 #[must_use = "what was written must be given to finish_write"]
 pub struct LogWriteResult {
-    /// Whether the checkpoint of the leader epochs was replaced.
-    pub(crate) epochs_stored: bool,
     /// The new segment's file, and the final state of the old segment's indexes.
     pub(crate) rolled: Option<(Box<PlannedSegmentRoll>, File)>,
     /// Whether the batches were written.
@@ -82,12 +80,6 @@ impl PlannedLogWrite {
         let roll = in_flight
             .rolls_to
             .map(|to| Box::new(PlannedSegmentRoll::new(log, to)));
-        let changed = in_flight.epochs.as_ref().map(|epochs| epochs.entries());
-        let stale = log.epochs_dirty.then(|| log.epochs.entries());
-        let epochs = changed
-            .or(stale)
-            .filter(|_| !in_flight.batches.is_empty())
-            .map(|entries| Box::new(log.epochs_to_store(entries)));
         let aborted = in_flight.aborted(log).map(Box::new);
         let (bytes, now) = (in_flight.bytes().into(), in_flight.now);
         let unused_bytes = log.segments.active.file.unused_bytes();
@@ -97,12 +89,15 @@ impl PlannedLogWrite {
             log.prepare_next_segment(bytes, recent_bytes, now);
             entries = IndexWrites::due(log);
         }
-        let only_adds = epochs.is_none()
-            && roll.is_none()
-            && aborted.is_none()
-            && bytes > 0
-            && !space::is_full(log.disk());
-        let unused = (way.sender).take_if(|it| !only_adds || bytes > it.entry_bytes_max() as u64);
+        let only_adds =
+            roll.is_none() && aborted.is_none() && bytes > 0 && !space::is_full(log.disk());
+        // Only a flush makes new leader epochs durable, and a synced journal would take its place.
+        let has_new_epochs = log.epochs_dirty || in_flight.epochs.is_some();
+        let unused = way.sender.take_if(|it| {
+            !only_adds
+                || bytes > it.entry_bytes_max() as u64
+                || (has_new_epochs && it.journal.kind == Kind::Synced)
+        });
         if unused.is_some() && aborted.is_some() {
             log.direct.on_segment_write(now);
         }
@@ -125,7 +120,6 @@ impl PlannedLogWrite {
         let search = in_flight.outcomes.is_empty().then(|| log.plan_search());
         let steps = Steps {
             priority: in_flight.priority,
-            epochs,
             roll,
             aborted,
             entries,
@@ -300,7 +294,6 @@ impl Future for RunningLogWrite {
 impl LogWriteResult {
     pub(super) fn of(outcome: Result<(), LogWriteFailure>) -> Self {
         Self {
-            epochs_stored: false,
             rolled: None,
             outcome,
             entries: None,

@@ -45,12 +45,11 @@ fn only_offsets_and_epochs_are_changed() {
     }
     assert!(rest.is_empty());
     assert_eq!(log.latest_epoch(), Some(LeaderEpoch(7)));
+    let flush = log.start_flush(log.flush_due().unwrap()).unwrap();
+    log.finish_flush(run(flush.run())).unwrap();
+    assert_eq!((log.recovery_point(), log.flush_due()), (Offset(0), None));
     let checkpoint = std::fs::read_to_string(dir.directory.join("leader-epoch-checkpoint"));
-    assert_eq!(
-        checkpoint.unwrap(),
-        "0\n1\n7 0\n",
-        "the checkpoint is written before the batches"
-    );
+    assert_eq!(checkpoint.unwrap(), "0\n1\n7 0\n");
 }
 
 fn assert_rejected(cases: impl IntoIterator<Item = (Bytes, ErrorCode)>) {

@@ -124,7 +124,8 @@ impl Shard {
             journals: Vec::new(),
         };
         shard.create_journals(world)?;
-        shard.turns(world, 1)?;
+        shard.turn(world, |_| false)?;
+        shard.flush_due(world)?;
         Ok(shard)
     }
 
@@ -155,10 +156,15 @@ impl Shard {
     fn turns(&mut self, world: &mut World, count: usize) -> Result<(), Stop> {
         for _ in 0..count {
             self.turn(world, |_| true)?;
-            for log in &mut self.logs {
-                if let Some(scope) = log.flush_due() {
-                    world.flush(log, scope)?;
-                }
+            self.flush_due(world)?;
+        }
+        Ok(())
+    }
+
+    fn flush_due(&mut self, world: &mut World) -> Result<(), Stop> {
+        for log in &mut self.logs {
+            if let Some(scope) = log.flush_due() {
+                world.flush(log, scope)?;
             }
         }
         Ok(())
@@ -173,11 +179,12 @@ impl Shard {
         for at in 0..self.logs.len() {
             let journal = self.journal(durability_of(&self.logs[at]));
             let (log, key) = (&mut self.logs[at], (time % 3) as u8);
-            let append = match is_direct(log) {
+            let mut append = match is_direct(log) {
                 // Some begin and end in one block, and the others in two.
                 true => keyed_with(key + 1, time, (time as usize * 977) % 3800),
                 false => keyed(key, time),
             };
+            append.leader_epoch = log.latest_epoch().unwrap_or(append.leader_epoch);
             log.enqueue(append).map_err(|_| Stop)?;
             let journal = journal.filter(|_| is_small(at));
             let mut way = journal.map_or_else(Way::default, |it| it.way_for(at, log));
@@ -241,6 +248,10 @@ fn run_beside(journal: Option<&Rc<Open>>, write: PlannedLogWrite) -> LogWriteRes
         })
         .await
     })
+}
+
+fn begin_next_epoch(log: &mut Log) {
+    log.begin_leader_epoch(log.latest_epoch().map_or(LeaderEpoch(0), LeaderEpoch::next));
 }
 
 fn is_direct(log: &Log) -> bool {

@@ -278,7 +278,7 @@ fn segments_are_found_by_modification_time() {
 }
 
 #[test]
-fn no_append_waits_for_the_epochs_after_retention() {
+fn retention_does_not_replace_the_checkpoint_of_the_epochs() {
     let dir = TestLog::new(LogConfig {
         retention_ms_max: Some(2 * HOUR_MS),
         ..config()
@@ -286,10 +286,12 @@ fn no_append_waits_for_the_epochs_after_retention() {
     let path = dir.directory.join("leader-epoch-checkpoint");
     let stored = || std::fs::read_to_string(&path).unwrap();
     let mut log = hourly(&dir, 5);
+    log.flush_blocking().unwrap();
     let (before, end) = (stored(), log.log_end_offset());
     let now = TimestampMs(NOW.0 + 4 * HOUR_MS);
     let _ = expire(&mut log, end, now).unwrap();
     append(&mut log, batch(1, now.0)).unwrap();
+    log.flush_blocking().unwrap();
     assert_eq!(stored(), before);
     let start = log.checkpointed_start().expect("the epochs are not stored");
     drop(log);

@@ -31,6 +31,12 @@ fn config() -> LogConfig {
 
 /// Four segments of ten offsets and one epoch each. Producer 5 has a transaction from offset 3, aborted at 25.
 fn fill(test: &TestLog) -> Log {
+    let mut log = fill_unflushed(test);
+    log.flush_blocking().unwrap();
+    log
+}
+
+fn fill_unflushed(test: &TestLog) -> Log {
     let mut log = test.open(Shutdown::Closed);
     for offset in 0..40 {
         if offset % 10 == 0 {
@@ -120,6 +126,20 @@ fn remove_snapshots(test: &TestLog, log: &mut Log) {
     log.snapshots
         .remove_where(&test.directory, |_| true)
         .unwrap();
+}
+
+#[test]
+fn local_retention_waits_for_the_flush_of_the_epochs() {
+    let test = TestLog::new(config());
+    let mut log = fill_unflushed(&test);
+    log.set_tiered_end(Some(Offset(30)));
+    expire(&mut log, NOW).unwrap();
+    assert_eq!(bounds(&log), [0, 0, 40]);
+    log.flush_blocking().unwrap();
+    expire(&mut log, NOW).unwrap();
+    assert_eq!(bounds(&log), [0, 30, 40]);
+    drop(log);
+    assert_eq!(epochs(&test.open(CRASHED)), ALL_EPOCHS);
 }
 
 #[test]

@@ -540,6 +540,12 @@ fn stored(log: &Log) -> BTreeMap<i64, StoredBatch> {
         let header = &batch.header;
         let stored = (header.last_offset().0, header.max_timestamp.0);
         found.insert(header.base_offset.0, stored);
+        let listed = log.epochs.epoch_of(header.last_offset());
+        assert!(
+            listed.is_none_or(|it| it == header.leader_epoch),
+            "{header:?} in {:?}",
+            log.epochs
+        );
         ControlFlow::Continue(())
     })
     .unwrap();

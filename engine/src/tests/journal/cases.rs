@@ -602,3 +602,34 @@ fn logs_without_syncs_fill_their_segments() {
     let (batches, fitting) = first_segments(i64::MAX);
     assert_eq!(batches, [fitting; 6]);
 }
+
+#[test]
+fn no_write_replaces_the_epochs_and_a_kill_loses_none() {
+    let (mut world, mut shard) = with_pending("large");
+    let path = world.path("large").join("leader-epoch-checkpoint");
+    begin_next_epoch(&mut shard.logs[0]);
+    shard.turn(&mut world, |_| true).unwrap();
+    assert_eq!(fs::read_to_string(path).unwrap(), "0\n1\n0 0\n");
+    assert_eq!(in_file(&world, "large"), 2, "the journal has taken it");
+    assert_eq!(shard.logs[0].flush_due(), Some(LogFlushScope::Epochs));
+    drop(shard);
+    world.open().unwrap();
+    let epochs = Vec::from_iter(world.load().unwrap()[0].epoch_starts());
+    assert_eq!(epochs[1..], [(LeaderEpoch(1), Offset(6))]);
+}
+
+#[test]
+fn a_synced_journal_takes_no_write_before_its_epoch_is_flushed() {
+    let (mut world, mut shard) = with_pending("synced");
+    let path = world.path("synced").join("leader-epoch-checkpoint");
+    begin_next_epoch(&mut shard.logs[0]);
+    assert_eq!(shard.logs[0].flush_due(), None);
+    for _ in 0..2 {
+        shard.turn(&mut world, |_| true).unwrap();
+        assert_eq!(shard.logs[0].recovery_point(), Offset(6));
+    }
+    shard.flush_due(&mut world).unwrap();
+    assert_eq!(fs::read_to_string(path).unwrap(), "0\n2\n0 0\n1 6\n");
+    shard.turn(&mut world, |_| true).unwrap();
+    assert_eq!(shard.logs[0].recovery_point(), Offset(9));
+}

@@ -20,7 +20,7 @@ fn history(world: &mut World, topics: Topics, rng: &mut Rng) -> Result<(), Stop>
     let mut shard = Shard::start(world, &topics)?;
     for _ in 0..STEPS {
         let at = rng.below(topics.len());
-        match rng.below(41) {
+        match rng.below(45) {
             0..20 => shard.turns(world, 1)?,
             20..26 => shard.turn(world, |_| !rng.one_in(4))?,
             26..28 => shard.pass(world, Written)?,
@@ -33,6 +33,7 @@ fn history(world: &mut World, topics: Topics, rng: &mut Rng) -> Result<(), Stop>
                 shard.remove_journals(world)?;
                 shard.create_journals(world)?;
             }
+            40..44 => begin_next_epoch(&mut shard.logs[at]),
             _ => {
                 world.open()?;
                 turn_on(world)?;

@@ -1,7 +1,6 @@
 //! Failing calls, crashes and losses of power while a tiered log changes its local start.
 
 use super::*;
-use crate::LogFlushScope;
 use crate::disk::fault::{self, InjectedDiskCallFault};
 use test_rng::Rng;
 
@@ -19,6 +18,7 @@ pub(in crate::tests) fn prepare(root: &Path) {
 pub(in crate::tests) fn use_all_calls(root: &Path) -> io::Result<()> {
     let mut log = log_in(root).try_open(CRASHED).map_err(io::Error::other)?;
     let copied = log.plan_copy(Offset(20), Offset(40)).unwrap().run()?;
+    log.flush_blocking().map_err(io::Error::other)?;
     log.set_tiered_end(Some(Offset(10)));
     expire(&mut log, NOW)?;
     log.restart_from_tiered(start_after(&copied), NOW).map(drop)
@@ -37,11 +37,7 @@ fn crash_everywhere(
         // A watched disk does not sync.
         fault::watch(None);
         prepare(&test, &mut log);
-        let flushed = log
-            .start_flush(LogFlushScope::WholeLog)
-            .unwrap()
-            .run_blocking();
-        log.finish_flush(flushed).unwrap();
+        log.flush_blocking().unwrap();
         let recovery_point = log.recovery_point;
         // The simulation knows files by their inodes, which must not be used again.
         let files = fs::read_dir(&test.directory).unwrap();
@@ -115,8 +111,9 @@ fn a_power_loss_in_a_new_epoch_keeps_the_remote_ones() {
                 leader_epoch: LeaderEpoch(4),
                 ..of_client(batch(1, NOW.0))
             };
-            log.append_now(append, NOW)
-                .map(drop)
+            log.append_now(append, NOW).map_err(io::Error::other)?;
+            let flush = log.start_flush(log.flush_due().unwrap()).unwrap();
+            log.finish_flush(flush.run_blocking())
                 .map_err(io::Error::other)
         },
         |log, _| assert!(epochs(log).starts_with(&ALL_EPOCHS)),

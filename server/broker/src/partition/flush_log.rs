@@ -1,4 +1,5 @@
-//! Flushes a partition, as `flush.messages`, `flush.ms` and `chiplog.durable.acks` require, and after a segment was closed.
+//! Flushes a partition, as `flush.messages`, `flush.ms` and `chiplog.durable.acks` require, after a segment was closed,
+//! and in a new leader epoch.
 //!
 //! Each partition has its own task, which runs concurrently with its writes. Invariant: the task runs
 //! while `unflushed` is not empty, and while the leader of a usable log needs a sync, except between two attempts.
@@ -46,8 +47,8 @@ impl Partition {
         }
     }
 
-    /// Flushes in the background until nothing is due by `flush.messages`, and no closed segment is
-    /// left. Writes continue meanwhile. A flush covers the writes that were complete when it began.
+    /// Flushes in the background until nothing is due.
+    /// Writes continue meanwhile. A flush covers the writes that were complete when it began.
     pub(super) fn start_flushing(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
         if state.flusher.try_begin() {
@@ -59,12 +60,14 @@ impl Partition {
         while let Some(flush) = self.next_flush() {
             let began = ring::timer::latest();
             let is_awaited = self.state.borrow().is_flush_awaited();
-            let (disk, flushed) = (flush.disk(), flush.run());
+            let (scope, disk, flushed) = (flush.scope(), flush.disk(), flush.run());
             let flushed = match is_awaited {
                 true => self.watch_disk(Kind::Flush, disk, flushed).await,
                 false => flushed.await,
             };
-            node::metrics::record_flush(ring::timer::latest().saturating_duration_since(began));
+            if scope != LogFlushScope::Epochs {
+                node::metrics::record_flush(ring::timer::latest().saturating_duration_since(began));
+            }
             let flushed = self.state.borrow_mut().log.in_use().finish_flush(flushed);
             let mut completed = self.commit_synced();
             while let Some(finished) = self.next_flushed(&flushed) {

@@ -16,6 +16,8 @@ impl Partition {
     /// Deletes the segments that are due. Errors are logged; the next check tries again. `checkpoint` makes the log
     /// start durable, and is run only if that is needed.
     pub async fn drop_expired(self: &Rc<Self>, checkpoint: impl Future<Output = ()>) {
+        // A tiered log keeps its unflushed segments, and a quiet one may have some since a crash.
+        self.flush_if_due();
         let (check, disk) = {
             let mut state = self.state.borrow_mut();
             let Some(log) = state.log.get().filter(|_| state.cleaner.is_idle()) else {
