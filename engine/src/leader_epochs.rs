@@ -80,6 +80,15 @@ impl LeaderEpochCache {
         self.starts.len() != before
     }
 
+    /// Removes the epochs from an unflushed batch on, if they give its offsets to another epoch. The checkpoint may still
+    /// list an epoch whose records never came, or were lost. A batch's epoch has no checksum, so one that falls is ignored.
+    pub(crate) fn remove_outdated(&mut self, epoch: LeaderEpoch, first: Offset, last: Offset) {
+        let differs = |at| self.epoch_of(at).is_some_and(|it| it != epoch);
+        if (differs(first) || differs(last)) && self.epoch_of(Offset(first.0 - 1)) <= Some(epoch) {
+            self.truncate_from_end(first);
+        }
+    }
+
     /// Removes epochs that ended before `start`, and lets the epoch that contains `start` begin
     /// there. Returns whether anything changed.
     pub(crate) fn truncate_from_start(&mut self, start: Offset) -> bool {

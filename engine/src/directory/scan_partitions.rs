@@ -18,7 +18,7 @@ pub struct PartitionOnDisk {
     pub partition: TopicPartition,
     /// Its topic's id; Kafka before 2.8 did not write it.
     pub topic_id: Option<Uuid>,
-    /// The latest leader epoch with records.
+    /// The latest leader epoch in its checkpoint. After a crash its records may have a later one.
     pub leader_epoch: Option<LeaderEpoch>,
     /// A cleaner has compacted it.
     pub compacted: bool,

@@ -101,6 +101,9 @@ pub(crate) fn recover_segment(
             let why = "the offsets do not follow the previous batch";
             break Some((position, why.to_owned()));
         }
+        if let (Recovery::From(_), Some(header)) = (recovery, batch.header) {
+            epochs.remove_outdated(header.leader_epoch, header.base_offset, batch.last_offset);
+        }
         add_epoch(epochs, &batch);
     };
     let mut sound = damage.as_ref().map_or(scan.position(), |(at, _)| *at);

@@ -228,6 +228,34 @@ fn leader_epochs_are_recovered_from_batches() {
 }
 
 #[test]
+fn unflushed_batches_correct_the_epochs_that_an_earlier_run_has_left() {
+    let cases = [
+        ("4 0\n5 2", [4, 4, 4], vec![(4, 0)]),
+        ("4 0\n5 3", [4, 4, 4], vec![(4, 0)]),
+        ("4 0\n7 2", [4, 5, 6], vec![(4, 0), (5, 2), (6, 4)]),
+        ("4 0\n5 4", [4, 5, 5], vec![(4, 0), (5, 2)]),
+        ("4 0\n5 2", [4, 5, 1], vec![(4, 0), (5, 2)]),
+    ];
+    for (listed, epochs, expected) in cases {
+        let dir = TestLog::new(LogConfig::default());
+        let mut log = dir.open(Shutdown::Closed);
+        for epoch in epochs {
+            let append = AppendRequest {
+                leader_epoch: LeaderEpoch(epoch),
+                ..of_client(batch(2, 1))
+            };
+            log.append_now(append, NOW).unwrap();
+        }
+        drop(log);
+        let path = dir.directory.join("leader-epoch-checkpoint");
+        std::fs::write(path, format!("0\n2\n{listed}\n")).unwrap();
+        let log = dir.open(crash(2));
+        let found = Vec::from_iter(log.epoch_starts().map(|(epoch, at)| (epoch.0, at.0)));
+        assert_eq!(found, expected, "{listed}");
+    }
+}
+
+#[test]
 fn missing_indexes_are_rebuilt_and_orphans_removed() {
     let dir = TestLog::new(small_segments());
     filled(&dir, 60).close().unwrap();

@@ -26,7 +26,7 @@ pub(super) struct Runs(Vec<Run>);
 pub(crate) struct Epochs {
     /// The true epochs of the wrong batches, by base offset.
     pub(crate) corrected: BTreeMap<Offset, LeaderEpoch>,
-    /// The checkpoint, unless it is wrong.
+    /// The checkpoint with the epochs that it does not have yet, unless it is wrong.
     pub(crate) checkpoint: Option<LeaderEpochCache>,
     /// The first offset of the last intact batch of each epoch.
     last_batches: BTreeMap<LeaderEpoch, Offset>,
@@ -115,10 +115,35 @@ impl Runs {
                 .all(|at| checkpoint.epoch_of(*at) == Some(run.epoch))
         };
         let is_right = checkpoint.entries() == stored && listed.all(agrees);
+        let mut completed = checkpoint.clone();
+        for run in self.0[restart..].iter().filter(|it| is_new(it)) {
+            completed.assign(run.epoch, run.first);
+        }
         Epochs {
             corrected,
-            checkpoint: is_right.then_some(checkpoint),
+            checkpoint: is_right.then_some(completed),
             last_batches: self.0.iter().map(|it| (it.epoch, it.last)).collect(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_epoch_that_only_unflushed_batches_show_ends_the_listed_one() {
+        let run = |epoch, first| Run {
+            epoch: LeaderEpoch(epoch),
+            first: Offset(first),
+            last: Offset(first + 5),
+        };
+        let stored = EpochStart {
+            epoch: LeaderEpoch(5),
+            start_offset: Offset(0),
+        };
+        let epochs = Runs(vec![run(5, 0), run(6, 10)]).compare(&[stored], Offset(0), Offset(0));
+        let ends = Vec::from_iter(epochs.ends().iter().map(|(epoch, end)| (epoch.0, end.0)));
+        assert_eq!(ends, [(5, 10), (6, i64::MAX)]);
     }
 }
