@@ -39,7 +39,8 @@ pub const CLOSE_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// kafka-console-consumer's options, under its names.
 #[derive(Args)]
 pub struct ConsoleConsumerOptions {
-    /// REQUIRED: The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2.
+    /// The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2. By default $CHIPLOG_BOOTSTRAP_SERVER, or
+    /// bootstrap.servers of the client's file.
     #[arg(long, value_name = "server to connect to")]
     bootstrap_server: Option<String>,
     /// The topic to consume.

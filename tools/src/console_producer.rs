@@ -51,7 +51,8 @@ pub struct ConsoleProducerOptions {
     /// REQUIRED: The topic to produce messages to.
     #[arg(long, value_name = "topic")]
     topic: Option<String>,
-    /// REQUIRED: The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2.
+    /// The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2. By default $CHIPLOG_BOOTSTRAP_SERVER, or
+    /// bootstrap.servers of the client's file.
     #[arg(long, value_name = "server to connect to")]
     bootstrap_server: Option<String>,
     /// Deprecated name of --bootstrap-server.

@@ -27,7 +27,8 @@ use settings::Settings;
 /// kafka-console-share-consumer's options, under its names.
 #[derive(Args)]
 pub struct ShareConsumerOptions {
-    /// REQUIRED: The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2.
+    /// The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2. By default $CHIPLOG_BOOTSTRAP_SERVER, or
+    /// bootstrap.servers of the client's file.
     #[arg(long, value_name = "server to connect to")]
     bootstrap_server: Option<String>,
     /// REQUIRED: The topic to consume.
